@@ -22,7 +22,7 @@ BEGIN
       PERFORM setval(q.seqrelid, least(greatest(s.o_last, s.o_highest) + s.o_gap, q.seqmax))
         FROM "millrace"."sequence_states"(true) s
         JOIN pg_sequence q ON q.seqrelid = format('"millrace".%I', s.o_name)::regclass::oid
-        WHERE s.o_highest > s.o_last OR v_is_new AND s.o_gap > 0;
+        WHERE s.o_highest > s.o_last OR v_is_new;
       IF v_is_new THEN
         PERFORM setval(v_done, v_change);
       END IF;

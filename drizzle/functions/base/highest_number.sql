@@ -22,7 +22,6 @@ BEGIN
     WHEN 'streams_id_seq' THEN (SELECT max(s.id) FROM "millrace"."streams" s)
     WHEN 'queues_id_seq' THEN (SELECT max(q.id) FROM "millrace"."queues" q)
     WHEN 'deployments_id_seq' THEN (SELECT max(d.id) FROM "millrace"."deployments" d)
-    WHEN 'placement_change' THEN (SELECT i.placement_change FROM "millrace"."installation" i)
   END;
 END
 $$;

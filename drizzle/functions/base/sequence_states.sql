@@ -11,11 +11,7 @@ BEGIN
     ('messages_id_seq', 1000000), ('lock_fence', 1000000), ('attempts_id_seq', 1000000), ('fan_outs_id_seq', 1000000),
     ('backlog_id_seq', 1000000),
     -- these only have 31 bits
-    ('streams_id_seq', 10000), ('queues_id_seq', 10000), ('deployments_id_seq', 10000),
-    -- each number stands for 30 billion offsets
-    ('offset_range', 10),
-    -- only transactions compare it, and none outlives its server
-    ('placement_change', 0)
+    ('streams_id_seq', 10000), ('queues_id_seq', 10000), ('deployments_id_seq', 10000)
   LOOP
     o_highest := coalesce((SELECT k.reached FROM "millrace"."sequence_marks" k WHERE k.name = o_name), 0);
     IF p_scan THEN

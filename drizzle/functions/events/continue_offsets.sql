@@ -38,9 +38,7 @@ BEGIN
       UPDATE "millrace"."installation" SET gap_through = o_through, gap_at = clock_timestamp(),
         gap_after = greatest(o_after, (SELECT max(h.horizon) FROM "millrace"."horizon_marks" h),
           (SELECT max((SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id)) FROM "millrace"."streams" s)),
-        server_history = CASE WHEN server_history IS NOT NULL THEN v_history END,
-        -- a standby's sequence is a little ahead, which assert_resident would take for a move
-        placement_change = coalesce(pg_sequence_last_value('"millrace"."placement_change"'), 0)
+        server_history = CASE WHEN server_history IS NOT NULL THEN v_history END
         WHERE singleton = 1;
     END IF;
   END IF;

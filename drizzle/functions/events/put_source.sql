@@ -9,7 +9,7 @@ DECLARE
   v_put boolean;
 BEGIN
   IF p_sealed IS NOT NULL AND p_source ->> 'tenant' IS NOT NULL THEN
-    PERFORM "millrace"."hold_tenant"(p_source ->> 'tenant', true);
+    PERFORM "millrace"."ensure_tenant"(p_source ->> 'tenant');
   END IF;
   INSERT INTO "millrace"."sources" AS s (name, provider, stream, tenant, hmac, endpoint_id, sealed, type_version)
     SELECT n.*, p_sealed, coalesce(v_type_version, CASE WHEN p_source -> 'typeVersion' IS NULL THEN 1 ELSE 2 END) FROM json_to_record(p_source)

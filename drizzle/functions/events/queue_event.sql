@@ -38,9 +38,6 @@ BEGIN
   IF v_headers IS NOT NULL THEN
     PERFORM "millrace"."assert_origin"(p_stream, NULL, ARRAY[v_headers]);
   END IF;
-  IF p_tenant IS NOT NULL THEN
-    PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]) FROM "millrace"."installation" i WHERE i.database_name IS NOT NULL;
-  END IF;
   IF p_idempotency_key IS NOT NULL THEN
     v_hash := "millrace"."content_hash"(p_idempotency_key, p_type, p_key, v_data, p_headers, p_tenant);
     -- These reads would make serializable transactions fail each other, even with different keys.

@@ -39,7 +39,6 @@ DECLARE
   v_offset bigint;
   v_bytes bigint := 0;
   v_most_bytes bigint;
-  v_has_moves boolean := EXISTS (SELECT FROM "millrace"."placements" p WHERE p.away);
 BEGIN
   IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
     RAISE EXCEPTION 'streams are read at READ COMMITTED only' USING ERRCODE = 'MR001';
@@ -48,7 +47,7 @@ BEGIN
     SELECT t.tail, t.after, t.tenants, t.whole, s.id
       FROM json_to_recordset(p_tails) AS t (tail integer, stream text, id integer, after bigint, tenants text[], whole boolean)
       LEFT JOIN LATERAL (SELECT s.id FROM "millrace"."streams" s WHERE s.name = t.stream OFFSET 0) s ON true
-      WHERE v_has_moves OR s.id IS DISTINCT FROM t.id OR t.after <> coalesce((
+      WHERE s.id IS DISTINCT FROM t.id OR t.after <> coalesce((
         SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" DESC LIMIT 1), 0)
   LOOP
     -- The same order as in read_events: first the horizon, then newer snapshots for the events.
@@ -106,9 +105,6 @@ BEGIN
       END LOOP;
     END LOOP;
 
-    -- As in read_tenant_events, this is checked after reading. Their own read tells them where the tenant is now.
-    v_skipped := v_skipped || ARRAY(
-      SELECT p.tenant FROM "millrace"."placements" p WHERE p.tenant = ANY (v_tail.tenants) AND p.away);
     RETURN QUERY SELECT v_tail.tail, false, v_head, NULL::text, NULL::text,
       json_build_object('id', v_tail.id, 'head', v_head, 'newest', v_newest, 'skipped', v_skipped)::text,
       NULL::text, NULL::text, NULL::text;

@@ -89,10 +89,6 @@ BEGIN
     END IF;
   END IF;
 
-  -- checked after reading, because if the events are missing since the tenant has moved, that is visible by now
-  IF EXISTS (SELECT FROM "millrace"."placements" p WHERE p.tenant = p_tenant AND p.away) THEN
-    PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]);
-  END IF;
   o_offset := v_last;
   o_type := NULL;
   o_key := NULL;

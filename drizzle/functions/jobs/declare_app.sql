@@ -9,7 +9,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_ask record;
   v_row record;
-  v_refusal text;
+  v_taken text;
   v_is_new boolean;
   v_is_back boolean;
   v_names jsonb;
@@ -23,12 +23,9 @@ BEGIN
   SELECT * INTO v_ask FROM jsonb_to_record(p_request) AS r (
     environment text, app text, hash text, version text, url text, mode text, declarations jsonb, "cronTimes" jsonb,
     since timestamptz, "isPassive" boolean, "usedForMs" double precision, "waitMs" double precision);
-  SELECT CASE
-      WHEN NOT "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) THEN 'foreign'
-      WHEN i.database_name IS NOT NULL THEN 'several' END
-    INTO v_refusal FROM "millrace"."installation" i;
-  IF v_refusal IS NOT NULL THEN
-    RETURN jsonb_build_object('outcome', v_refusal);
+  IF (SELECT NOT "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment)
+      FROM "millrace"."installation" i) THEN
+    RETURN jsonb_build_object('outcome', 'foreign');
   END IF;
 
   v_note := 'unproven ' || v_ask.hash || v_ask.version;
@@ -83,10 +80,10 @@ BEGIN
     ) THEN
       RETURN jsonb_build_object('outcome', 'partial', 'lacksId', true);
     END IF;
-    SELECT s.name INTO v_refusal FROM "millrace"."schedules" s
+    SELECT s.name INTO v_taken FROM "millrace"."schedules" s
       WHERE v_ask."cronTimes" ? s.name AND (s.target_kind, s.target) <> ('queue', s.name);
     IF FOUND THEN
-      RETURN jsonb_build_object('outcome', 'taken', 'schedule', v_refusal);
+      RETURN jsonb_build_object('outcome', 'taken', 'schedule', v_taken);
     END IF;
     v_new_jobs := ARRAY(SELECT jsonb_array_elements_text(v_names)
       EXCEPT SELECT j.declaration ->> 'name' FROM "millrace"."jobs" j WHERE j.retired_at IS NULL);

@@ -1,5 +1,5 @@
 -- Gives runs a copy of the data that they share with events that are deleted (J3). It is a trigger, so that it covers
--- retention, erasures, moves, and the statements of operators.
+-- retention, erasures, and the statements of operators.
 --
 -- A call of route_to_job may be about to share one of these events. So this first locks the triggers of jobs that haven't
 -- passed them, which waits for that call and keeps later ones out. Above READ COMMITTED, it fails if there was one. A

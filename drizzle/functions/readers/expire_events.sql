@@ -26,9 +26,7 @@ DECLARE
 BEGIN
   PERFORM "millrace"."assert_caller"('"millrace"."expire_events"');
   o_deleted := 0;
-  SELECT s.id, s.starts_after, i.database_name IS NOT NULL AS has_moves, i.home, CASE WHEN s.retain_count IS NULL
-      THEN clock_timestamp() - s.retain_age_ms::double precision * interval '1 millisecond' ELSE 'infinity' END AS before
-    INTO v_stream FROM "millrace"."streams" s CROSS JOIN "millrace"."installation" i WHERE s.name = p_stream;
+  SELECT s.id, s.starts_after INTO v_stream FROM "millrace"."streams" s WHERE s.name = p_stream;
   IF NOT FOUND OR NOT pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\nretention ' || p_stream)) THEN
     RETURN;
   END IF;
@@ -40,14 +38,11 @@ BEGIN
   v_due := int8multirange(int8range(p_after + 1, p_through + 1)) - v_checked;
   IF NOT isempty(v_due) THEN
     v_range := (SELECT r FROM unnest(v_due) AS r LIMIT 1);
-    -- Events of a tenant that has moved here have low offsets, however new they are. During its move, its readers are elsewhere.
     SELECT count(*), max(e."offset") AS last, avg(e.bytes)::bigint AS bytes,
-        array_agg(e."offset") FILTER (WHERE e.is_due) AS offsets, array_agg(e.tenant) FILTER (WHERE e.is_due) AS tenants
+        array_agg(e."offset") AS offsets, array_agg(e.tenant) AS tenants
       INTO v_page
       FROM (
-        SELECT e."offset", e.tenant, 100 + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0) AS bytes,
-            NOT v_stream.has_moves OR e.published_at < v_stream.before AND (e.tenant IS NULL OR NOT coalesce(
-              (SELECT p.away FROM "millrace"."placements" p WHERE p.tenant = e.tenant), NOT v_stream.home)) AS is_due
+        SELECT e."offset", e.tenant, 100 + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0) AS bytes
           FROM "millrace"."events" e
           WHERE e.stream_id = v_stream.id AND e."offset" >= greatest(lower(v_range), v_stream.starts_after + 1) AND e."offset" < upper(v_range)
           ORDER BY e."offset" LIMIT p_limit) e;

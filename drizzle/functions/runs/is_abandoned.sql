@@ -6,6 +6,6 @@ PLANNER (index_walk) AS $$
 BEGIN
   RETURN NOT EXISTS (
     SELECT FROM "millrace"."runs" r WHERE r.id = p_id AND coalesce(r.state, '') NOT IN ('failed', 'cancelled')
-      AND (SELECT t.erases_runs FROM "millrace"."tenants" t WHERE t.name = r.tenant) IS NOT TRUE);
+      AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = r.tenant) IS NULL);
 END
 $$;

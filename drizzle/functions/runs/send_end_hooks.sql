@@ -22,7 +22,7 @@ BEGIN
         CROSS JOIN LATERAL (SELECT * FROM "millrace"."runs" r WHERE r.id BETWEEN u.id AND u.id ORDER BY r.id LIMIT 1) r
         CROSS JOIN LATERAL (SELECT q.end_hook_id FROM "millrace"."queues" q WHERE q.id = r.queue_id OFFSET 0) q
         WHERE q.end_hook_id IS NOT NULL AND u.headers ->> 'millrace-failed-run' IS NULL
-          AND (SELECT t.erases_runs FROM "millrace"."tenants" t WHERE t.name = r.tenant) IS NOT TRUE
+          AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = r.tenant) IS NULL
         GROUP BY q.end_hook_id
     LOOP
       SELECT j.declaration INTO v_job FROM "millrace"."jobs" j WHERE j.queue_id = v_batch.queue_id;

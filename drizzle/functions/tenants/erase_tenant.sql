@@ -24,7 +24,6 @@ DECLARE
   v_rows bigint;
   v_more boolean := false;
   v_page record;
-  v_erases_runs boolean;
   v_failed tid[];
   v_ids text[];
   v_is_quoted boolean;
@@ -34,7 +33,7 @@ BEGIN
   o_webhooks := 0;
   o_done := false;
   o_idle := false;
-  SELECT t.erase_through, t.notices_through, t.erases_runs INTO v_through, v_notices, v_erases_runs
+  SELECT t.erase_through, t.notices_through INTO v_through, v_notices
     FROM "millrace"."tenants" t WHERE t.name = p_tenant AND t.erasing_since IS NOT NULL FOR UPDATE;
   IF NOT FOUND THEN
     o_done := true;
@@ -81,9 +80,7 @@ BEGIN
     v_more := o_webhooks >= p_rows;
   END IF;
 
-  IF v_erases_runs THEN
-    v_more := "millrace"."erase_runs"(p_tenant, p_rows) OR v_more;
-  END IF;
+  v_more := "millrace"."erase_runs"(p_tenant, p_rows) OR v_more;
   DELETE FROM "millrace"."offsets" o WHERE o.tenant = p_tenant;
   DELETE FROM "millrace"."publish_keys" k USING (
       SELECT o.stream_id, o.key FROM "millrace"."publish_keys" o
@@ -92,7 +89,7 @@ BEGIN
   GET DIAGNOSTICS v_rows = ROW_COUNT;
   v_more := v_more OR v_rows >= p_rows;
   DELETE FROM "millrace"."receipts" r WHERE r.id = ANY (ARRAY(
-    SELECT o.id FROM "millrace"."receipts" o WHERE o.tenant = p_tenant AND (o.moves OR v_erases_runs) LIMIT p_rows));
+    SELECT o.id FROM "millrace"."receipts" o WHERE o.tenant = p_tenant LIMIT p_rows));
   GET DIAGNOSTICS v_rows = ROW_COUNT;
   v_more := v_more OR v_rows >= p_rows;
 
@@ -121,7 +118,7 @@ BEGIN
         ORDER BY e."offset" LIMIT p_rows)) n;
   PERFORM "millrace"."forget_deliveries"(v_own, v_page.offsets) WHERE v_page.offsets IS NOT NULL;
   -- the runs that these events have started, and those that they have called, become the tenant's, for the next step
-  IF v_erases_runs AND v_page.offsets IS NOT NULL THEN
+  IF v_page.offsets IS NOT NULL THEN
     INSERT INTO "millrace"."runs" AS r (id, queue_id, tenant)
       SELECT u.id, u.queue_id, p_tenant FROM (
         SELECT t.id, coalesce((SELECT o.queue_id FROM "millrace"."runs" o WHERE o.id = t.id),

@@ -7,7 +7,6 @@ DECLARE
   v_ids text[];
   v_changed record;
 BEGIN
-  PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]);
   IF p_suspended THEN
     INSERT INTO "millrace"."tenants" (name) VALUES (p_tenant) ON CONFLICT DO NOTHING;
   END IF;

@@ -42,7 +42,6 @@ BEGIN
   IF p_most IS NOT NULL THEN
     SELECT q.o_max - q.o_used INTO v_room FROM "millrace"."webhook_quota"(p_stream_id, p_tenants[1], p_most, p_hold) q;
   END IF;
-  -- before the look-up, which has to see the webhooks of a tenant that has just moved here
   v_states := "millrace"."hold_tenants"(ARRAY(
     SELECT DISTINCT g.tenant FROM unnest(p_tenants, p_urls) AS g (tenant, url)
       WHERE g.tenant IS NOT NULL AND g.url IS NOT NULL), p_hold);

@@ -44,8 +44,6 @@ BEGIN
       v_more := cardinality(v_rows) >= p_max_events OR v_start.bytes <= 0;
       EXIT WHEN v_more;
     END LOOP;
-    -- checked after reading, because if the events are missing since the tenant has moved, that is visible by now
-    CONTINUE WHEN (SELECT p.away FROM "millrace"."placements" p WHERE p.tenant = v_start.tenant);
     v_pages := v_pages || json_build_object('stream', v_start.stream, 'streamId', v_start.stream_id, 'tenant', v_start.tenant,
       'after', v_start."offset", 'rows', v_rows || json_build_object('o_data', json_build_object(
         'horizon', v_horizon, 'more', v_more, 'held', v_start.head > greatest(v_horizon, v_start."offset"),

@@ -8,9 +8,8 @@ BEGIN
     UPDATE "millrace"."deliveries" d SET planned_at = d.due_at, due_at = greatest(d.early_from, now())
       WHERE d.ctid = ANY (ARRAY(
         SELECT r.row FROM (
-          -- import_tenant postpones deliveries beyond 1200 hours, while another database may still send them
           SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.early_tries, r.last_status FROM "millrace"."deliveries" r
-            WHERE r.webhook_id = p_id AND r.state = 'retrying' AND r.due_at > now() AND r.due_at < now() + interval '1200 hours'
+            WHERE r.webhook_id = p_id AND r.state = 'retrying' AND r.due_at > now()
             ORDER BY r.due_at LIMIT 5000) r
           WHERE r.planned_at IS NULL AND r.early_from < r.due_at AND r.early_tries < p_most_steps
             AND (r.last_status IN (429, 502, 503) OR r.last_status BETWEEN 520 AND 529)));

@@ -12,8 +12,6 @@ DECLARE
   -- so that a recovery doesn't use up the early tries of an event that always fails
   v_most_in_crowds CONSTANT integer := 6;
   v_now CONSTANT timestamptz := clock_timestamp();
-  -- import_tenant postpones deliveries beyond this, while another database may still send them
-  v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
   v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
   -- the webhooks of which a request has failed in this flush, and those that had several retries, of which one has succeeded
   v_with_failures text[];
@@ -59,7 +57,7 @@ BEGIN
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
             SELECT r.ctid AS row, r.lent_from FROM "millrace"."deliveries" r
-              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now
               ORDER BY r.due_at LIMIT 5000) r
             WHERE r.lent_from IS NOT NULL));
     END IF;
@@ -71,14 +69,14 @@ BEGIN
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
             SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
-              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now
               ORDER BY r.due_at LIMIT 5000) r
             WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts
               AND (r.is_brought_forward IS NULL AND v_step.flags ? 'recovered'
                 OR v_step.id = ANY (v_crowded) AND r.planned_at IS NULL AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds)));
     END IF;
     IF v_step.flags ? 'saturated' THEN
-      PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
+      PERFORM "millrace"."lend_from_unread"(v_step.id);
     END IF;
   END LOOP;
 
@@ -89,7 +87,7 @@ BEGIN
     -- without order, so many failures would saturate the webhook, and all its keys would share their early tries
     PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 999 LIMIT 1;
     IF FOUND THEN
-      PERFORM "millrace"."lend_to_next"(v_step.id, d.created_at, v_postponed)
+      PERFORM "millrace"."lend_to_next_retry"(v_step.id, d.created_at)
         FROM (SELECT d.state, d.created_at FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id ORDER BY d."offset" DESC LIMIT 1) d
         WHERE d.state = 'blocked';
       CONTINUE;
@@ -98,7 +96,7 @@ BEGIN
       SELECT d."offset", d.state, d.due_at, d.lent_through INTO v_head FROM "millrace"."deliveries" d
         WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
         ORDER BY d.unit, d."offset" LIMIT 1;
-      CONTINUE WHEN (v_head.state = 'retrying' AND v_head.lent_through IS NOT NULL AND v_head.due_at < v_postponed) IS NOT TRUE;
+      CONTINUE WHEN (v_head.state = 'retrying' AND v_head.lent_through IS NOT NULL) IS NOT TRUE;
       PERFORM "millrace"."lend_try"(v_step.id, v_head."offset", d.created_at, v_head.lent_through) FROM (
           SELECT d.state, d.created_at FROM "millrace"."deliveries" d
             WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'

@@ -14,8 +14,6 @@ RETURNS TABLE (o_resent integer, o_has_more boolean, o_turned_on boolean, o_stre
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
-  -- import_tenant postpones deliveries beyond this, while another database may still send them
-  v_postponed CONSTANT timestamptz := clock_timestamp() + interval '1200 hours';
   v_webhook record;
   v_row record;
   v_through bigint;
@@ -44,7 +42,6 @@ BEGIN
     -- An event that was given up before its turn would pass the earlier ones of its key, which are still in the stream.
     CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_wanted
       OR (v_row."offset" > v_webhook."offset" AND v_row.attempts = 0 AND v_row.unit IS NULL));
-    CONTINUE WHEN v_row.attempt_at > v_postponed;
     o_resent := o_resent + v_row.is_wanted::integer;
     CONTINUE WHEN v_row.state = 'blocked';
     PERFORM "millrace"."recover_delivery"(p_id, v_row."offset",

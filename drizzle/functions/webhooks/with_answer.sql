@@ -1,4 +1,4 @@
--- A delivery with its last answer in the row itself, for another database, where attempts have other ids.
+-- A delivery with its last answer in the row itself, because a saved delivery can outlast its attempts.
 CREATE OR REPLACE FUNCTION "millrace"."with_answer"(p_delivery json) RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -1,5 +1,5 @@
 -- The offset after which an event is a reason to claim a webhook; null: none is. One that takes no events is still claimed for an
--- event that can bring its next try forward: see lend_from_stream.
+-- event that can bring its next try forward: see lend_from_unread.
 CREATE OR REPLACE FUNCTION "millrace"."work_after"(w "millrace"."webhooks", p_at timestamptz) RETURNS bigint
 LANGUAGE sql STABLE PARALLEL SAFE AS $$
   SELECT CASE WHEN "millrace"."takes_events"(w) THEN w."offset"

@@ -34,7 +34,7 @@ export async function createKey(
   const [id, key] = [createKeyId(), createSecret()]
   const on = executorFor(db, options)
   const held =
-    tenant === null ? sql`` : sql`and ${qualified(on, 'hold_tenant')}(${tenant}::text, true) is not null`
+    tenant === null ? sql`` : sql`and ${qualified(on, 'ensure_tenant')}(${tenant}::text) is not null`
   const { row, made } = await runOnce<{ at: string }, { id: string; key: string }>(
     on,
     sql`insert into ${on.tables.apiKeys} (id, name, hash, scopes, streams, stream_prefix, tenant, revision)

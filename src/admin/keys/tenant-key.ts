@@ -19,7 +19,7 @@ export async function tenantKeyOf(db: Db, tenant: string): Promise<string> {
         insert into ${apiKeys} (id, name, hash, scopes, tenant)
         select ${createKeyId()}::text, 'tokens', ${randomHex(32)}::text, '{}', ${tenant}::text
         where case when not exists (select from known)
-          then ${qualified(db, 'hold_tenant')}(${tenant}::text, true) is not null end
+          then ${qualified(db, 'ensure_tenant')}(${tenant}::text) is not null end
         returning hash
       ) select hash from known union all select hash from made`,
   )

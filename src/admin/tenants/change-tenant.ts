@@ -16,7 +16,7 @@ import type { ByOption } from '../../events/streams/audit.ts'
  * Creates a tenant, or changes the given fields. You don't have to do this: webhooks, keys and events only need the
  * tenant's name. One statement.
  *
- * @throws INVALID_INPUT; CONFLICT while it is being erased; TENANT_ELSEWHERE
+ * @throws INVALID_INPUT; CONFLICT while it is being erased
  */
 export async function putTenant(
   db: Db,
@@ -31,8 +31,7 @@ export async function putTenant(
     on,
     sql`with page as (
         insert into ${on.tables.tenants} as t (name, description, max_webhooks)
-        select ${tenant}::text, ${description ?? null}::text, ${maxWebhooks ?? null}::integer
-        from (select ${qualified(on, 'assert_resident')}(array[${tenant}::text])::text) resident
+        values (${tenant}::text, ${description ?? null}::text, ${maxWebhooks ?? null}::integer)
         on conflict (name) do update set
           description = case when ${description === undefined}::boolean then t.description else excluded.description end,
           max_webhooks = case when ${maxWebhooks === undefined}::boolean then t.max_webhooks else excluded.max_webhooks end

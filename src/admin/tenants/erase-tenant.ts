@@ -35,11 +35,6 @@ export interface EraseOptions {
   budgetMs?: number
   /** Stops the call early. */
   signal?: AbortSignal
-  /**
-   * For a tenant that has moved to another database: only deletes what is left of it here, and keeps its API keys.
-   * Default: `false`.
-   */
-  left?: boolean
 }
 
 /**
@@ -51,10 +46,9 @@ export interface EraseOptions {
  */
 export async function eraseTenant(db: Db, tenant: string, options: EraseOptions): Promise<Erasure> {
   assertTenant(tenant)
-  const { left = false } = options
-  const begin = sql`select ${qualified(db, 'begin_erasure')}(${tenant}::text, ${left}::boolean) as o_delivering, 0 as o_events`
+  const begin = sql`select ${qualified(db, 'begin_tenant_erasure')}(${tenant}::text) as o_delivering, 0 as o_events`
   assertOnItsOwn(db, 'a tenant')
-  const check = left ? {} : await checkTenant(db, tenant)
+  const check = await checkTenant(db, tenant)
   const erased = await erase(db, { begin, step: () => eraseStep(db, tenant) }, options)
   // an open transaction may have committed its first event meanwhile
   return erased.events === 0 ? { ...erased, ...check } : erased
@@ -68,7 +62,7 @@ export async function eraseTenant(db: Db, tenant: string, options: EraseOptions)
 export async function eraseEvents(
   db: Db,
   { stream, offsets }: { stream: string; offsets: readonly number[] },
-  options: Omit<EraseOptions, 'left'>,
+  options: EraseOptions,
   log?: Log,
 ): Promise<EventErasure> {
   assertReadableName('stream', stream)

@@ -101,7 +101,7 @@ async function readPlace(
  * Deletes a consumer, so that retention no longer waits for it. A later save creates it again. Returns whether it existed. One
  * statement.
  *
- * @throws CONFLICT while an app declares it, INVALID_NAME, TENANT_MOVING, TENANT_ELSEWHERE
+ * @throws CONFLICT while an app declares it, INVALID_NAME
  */
 export async function deleteConsumer(db: Db, id: ConsumerId, options: TxOption = {}): Promise<boolean> {
   const on = executorFor(db, options)
@@ -134,7 +134,7 @@ export async function deleteConsumer(db: Db, id: ConsumerId, options: TxOption =
  * Saves the position of a consumer. A saved offset never goes back: saving a lower one changes nothing (S3). One
  * statement. Returns the saved offset.
  *
- * @throws CONFLICT, INVALID_NAME, INVALID_INPUT, NOT_FOUND (no such stream), OFFSET_AHEAD, TENANT_MOVING, TENANT_ELSEWHERE
+ * @throws CONFLICT, INVALID_NAME, INVALID_INPUT, NOT_FOUND (no such stream), OFFSET_AHEAD
  */
 export async function saveOffset(
   db: Db,
@@ -194,7 +194,7 @@ export async function passEvents(
 /**
  * Moves a consumer to an offset, back or forward, and wakes its subscriptions (S12). This is the only way back.
  *
- * @throws INVALID_NAME, INVALID_INPUT, NOT_FOUND (no such stream), OFFSET_AHEAD, TENANT_MOVING, TENANT_ELSEWHERE
+ * @throws INVALID_NAME, INVALID_INPUT, NOT_FOUND (no such stream), OFFSET_AHEAD
  */
 export async function seekOffset(
   db: Db,
@@ -249,8 +249,7 @@ async function writeOffset(
 
 /** Raises an error if not. */
 function mayWrite(on: Executor, id: ConsumerId): SQL {
-  if (id.tenant !== undefined) return sql`${qualified(on, 'hold_resident')}(${id.tenant}::text)`
-  return id.isRestricted
+  return id.isRestricted && id.tenant === undefined
     ? sql`${qualified(on, 'assert_unmanaged')}(${streamIdOf(on, id)}, ${id.consumer}::text)`
     : sql`true`
 }

@@ -11,8 +11,8 @@ const sampleSize = 1000
 const followingSize = 100_000
 
 /**
- * An SQL condition: whether the stream `s` has a tenant's event or webhook. A tenant in another database counts for every
- * stream, because its events can't be seen from here. Millrace's own streams are the operator's, and never count.
+ * An SQL condition: whether the stream `s` has a tenant's event or webhook. Millrace's own streams are the operator's, and
+ * never count.
  *
  * No index leads from a stream to its tenants' events. The newest events usually settle it. Only for a longer stream without a
  * tenant among them does it step through `events_tenant`, with two look-ups for each tenant that has events.
@@ -25,7 +25,6 @@ export function hasTenants(on: Executor, after: string | null = null): SQL<boole
   // with a limit that it can see and stale statistics, Postgres would sort the whole stream instead of using the primary key
   return sql`(not starts_with(s.name, 'millrace.') and (
     exists (select from ${webhooks} w where w.stream_id = s.id and w.tenant is not null)
-    or ${hasTenantElsewhere(on)}
     or (select case when count(n.tenant) > 0 then true when count(*) < ${most}::bigint then false else exists (
           with recursive known (tenant) as (
             (select e.tenant from ${events} e where e.tenant is not null order by e.tenant limit 1)
@@ -38,15 +37,10 @@ export function hasTenants(on: Executor, after: string | null = null): SQL<boole
           order by e."offset" desc limit (select ${most}::bigint)) n)))`
 }
 
-function hasTenantElsewhere(on: Executor): SQL<boolean> {
-  return sql`exists (select from ${on.tables.placements} p where p.away)`
-}
-
-/** The same for a stream's name. A stream that doesn't exist here may exist in a tenant's database. */
+/** The same for a stream's name. */
 export function streamHasTenants(on: Executor, stream: string, after: string | null = null): SQL<boolean> {
   if (isOwnStream(stream)) return sql`false`
-  return sql`coalesce((select ${hasTenants(on, after)} from ${on.tables.streams} s where s.name = ${stream}::text),
-    ${hasTenantElsewhere(on)})`
+  return sql`coalesce((select ${hasTenants(on, after)} from ${on.tables.streams} s where s.name = ${stream}::text), false)`
 }
 
 /** The refusal of a new webhook or token that has neither a tenant nor `allTenants`, on a stream that has tenants. */

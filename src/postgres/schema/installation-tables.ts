@@ -31,14 +31,6 @@ export function installationTables(schema: PgSchema) {
       gapAfter: bigint('gap_after', { mode: 'number' }),
       gapThrough: bigint('gap_through', { mode: 'number' }),
       gapAt: timestamptz('gap_at'),
-      /** The database's name within the installation; null: it is the only one. */
-      databaseName: text('database_name'),
-      /** The home database has everything that belongs to no tenant, and the tenants that were never placed. */
-      home: boolean('home').notNull().default(true),
-      /** A hash of the settings for all customers that were last copied from the home database. */
-      sharedStamp: text('shared_stamp'),
-      /** The last number drawn from `placement_change`, as transactions see it. */
-      placementChange: bigint('placement_change', { mode: 'number' }).notNull().default(0),
       /** The last offset when the database was upgraded from format 1; 0: it wasn't. See `messageIds`. */
       format1Through: bigint('format_1_through', { mode: 'number' }).notNull().default(0),
       createdAt: timestamptz('created_at')

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { boolean, index, text } from 'drizzle-orm/pg-core'
+import { index, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
 
@@ -16,8 +16,6 @@ export function requestTables(schema: PgSchema) {
       sealed: text('sealed').notNull(),
       /** Null: none, or several. */
       tenant: text('tenant'),
-      /** It goes with its tenant to another database, because repeats will arrive there. */
-      moves: boolean('moves').notNull().default(false),
       expiresAt: timestamptz('expires_at').notNull(),
     },
     (t) => [

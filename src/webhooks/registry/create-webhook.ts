@@ -133,5 +133,5 @@ export function timeIn(ms: number | null): SQL {
 
 /** Webhooks of a suspended tenant are suspended from the start. */
 function isSuspended(on: Executor, tenant: string | null = null): SQL {
-  return tenant === null ? sql`false` : sql`${qualified(on, 'hold_tenant')}(${tenant}::text)`
+  return tenant === null ? sql`false` : sql`${qualified(on, 'ensure_tenant')}(${tenant}::text)`
 }

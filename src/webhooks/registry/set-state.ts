@@ -1,7 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { ResumeOption, Webhook } from '../../base/api/webhook.ts'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
-import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
+import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
@@ -30,8 +30,9 @@ export async function pauseWebhook(
 
 /**
  * Resumes a paused or disabled webhook. It continues where it stopped, no longer counts as failing, and its
- * `disableAfterMs` starts anew. One statement, and one to read the webhook. `skipWaiting` (W13) adds a check.
+ * `disableAfterMs` starts anew. One statement, and one to read the webhook.
  *
+ * @param options.skipWaiting see W13
  * @throws NOT_FOUND, INVALID_INPUT
  */
 export async function resumeWebhook(
@@ -43,33 +44,21 @@ export async function resumeWebhook(
   const { skipWaiting = false } = options
   if (typeof skipWaiting !== 'boolean') throw invalidInput('skipWaiting', 'must be true or false')
   const resuming = sql`state = 'active', state_reason = null, disable_after = null`
-  if (skipWaiting) {
-    const on = executorFor(db, options)
-    await assertCanSkip(on, id)
-    if (!(await skipAndResume(on, id, resuming, options)))
-      log?.warn(
-        { webhookId: id },
-        'Nothing was skipped, because the webhook was active. To skip its events, use seek',
-      )
-  } else await changeState(db, id, resuming, options)
-  return getWebhook(db, id, options)
-}
-
-/** Other databases get a shared webhook's state, but not its offset. They would send what has waited there. */
-async function assertCanSkip(on: Executor, id: string): Promise<void> {
+  if (!skipWaiting) {
+    await changeState(db, id, resuming, options)
+    return getWebhook(db, id, options)
+  }
+  const on = executorFor(db, options)
   if (!isWebhookId(id)) throw noWebhook()
   assertNoBatch(on, 'a change of state')
-  const [row] = await runQuery<{ is_shared: boolean }>(
-    on,
-    sql`select w.tenant is null and exists (select from ${on.tables.installation} i where i.database_name is not null) as is_shared
-      from ${on.tables.webhooks} w where w.id = ${id}::text`,
-  )
-  if (row === undefined) throw noWebhook()
-  if (row.is_shared)
-    throw invalidInput(
-      'skipWaiting',
-      `cannot reach all databases of a webhook without a tenant: run \`millrace webhooks seek ${id} now --skip-retries --database NAME\` for each, then resume it`,
+  const hasSkipped = await skipAndResume(on, id, resuming, options)
+  const webhook = await getWebhook(db, id, options)
+  if (!hasSkipped)
+    log?.warn(
+      { webhookId: id },
+      'Nothing was skipped, because the webhook was active. To skip its events, use seek',
     )
+  return webhook
 }
 
 async function changeState(db: Db, id: string, assignment: SQL, options: TxOption & ByOption): Promise<void> {

@@ -64,8 +64,7 @@ function statementOf(on: Executor, asked: readonly Candidate[], { stream, most, 
     woken as materialized (
       select ${qualified(on, 'wake_webhooks')}(min(i.stream_id), array_agg(i.id), array_agg(i.format)),
         ${audited(on, 'webhook.created', 'inserted', by)} as audited
-      -- those without a tenant are copied to other databases, also if they are paused
-      from inserted i where i.state = 'active' or i.tenant is null)`
+      from inserted i where i.state = 'active')`
   return sql`
     with ${given},
     stream as materialized (select ${streamId} as id),

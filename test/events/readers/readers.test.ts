@@ -105,19 +105,6 @@ describe('keepUnread', () => {
       expect(await place(after)).toMatchObject({ after, truncated: false })
     },
   )
-
-  it('U2: spares the events of a tenant that is moving here, whose webhooks have yet to arrive', async () => {
-    const platform = await start()
-    await platform.quietStore.stream('orders').configure({ count: 0, keepUnread: true })
-    await publish(platform, 2, 'moving')
-    await publish(platform, 1, 'resident')
-    await platform.sql(`update millrace.installation set database_name = 'home';
-      insert into millrace.placements (tenant, tag, database, away) values ('moving', 'tag', 'other', true)`)
-    expect(await clean(platform)).toBe(1)
-    await platform.sql(`delete from millrace.placements`)
-    expect(await clean(platform)).toBe(2)
-    await platform.sql('update millrace.installation set database_name = null')
-  })
 })
 
 it('J3: retention waits up to a day for the job of an app that another one has displaced', async () => {

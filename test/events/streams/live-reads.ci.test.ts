@@ -1,5 +1,4 @@
 import { setImmediate as turn } from 'node:timers/promises'
-import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createWaker, type Waker } from '../../../src/base/ports/waker.ts'
@@ -209,19 +208,6 @@ describe.each(['wakes', 'polls'] as const)('readers that wait, with %s', (mode) 
     const next = await publish(['a'])
     await deliver()
     expect(page.seen).toEqual(next)
-  })
-
-  it('learn that their tenant has moved to another database, and the others go on', async () => {
-    const { publish, follow, deliver } = await setUp(mode)
-    const [stays, moves] = await Promise.all([follow({ tenant: 'a' }), follow({ tenant: 'moves' })])
-    await deliver()
-    await open.db.drizzle.execute(
-      sql`insert into millrace.placements (tenant, tag, database, away) values ('moves', 'm', 'eu', true)`,
-    )
-    onTestFinished(async () => void (await open.db.drizzle.execute(sql`delete from millrace.placements`)))
-    const own = await publish(['a'])
-    await deliver()
-    expect([stays.seen, moves.errors.length]).toEqual([own, 1])
   })
 })
 

@@ -201,13 +201,6 @@ describe('the call', () => {
     await expect(begin(`select millrace.publish_on_commit(${values})`)).rejects.toThrow(message)
   })
 
-  it('refuses a tenant of another database', async () => {
-    const elsewhere = `select millrace.join_installation('eu', gen_random_uuid(), null)`
-    await expect(begin(`${elsewhere}; ${later('s', 1, `, tenant => 'acme'`)}`)).rejects.toMatchObject({
-      code: 'MR010',
-    })
-  })
-
   it('refuses a session without triggers, but its event survives a later switch', async () => {
     const replica = 'set local session_replication_role = replica'
     await expect(begin(`${replica}; ${later('replica', 0)}`)).rejects.toMatchObject({ code: '55000' })

@@ -207,7 +207,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const kind of ['stream', 'queue', 'topic']) await call('announce_wake_now', kind, 's', '1')
     await call('wake_webhook', 'w')
     await call('wake_forwarders')
-    await call('hold_tenant', 'x')
+    await call('ensure_tenant', 'x')
     await call('suspend_tenant', 'x', true, null)
     await call('suspend_tenant', 'x', false, '{}')
     await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
@@ -585,8 +585,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       '[{"id":"w","pauseMs":0,"rate":1}]',
     )
     await call('lend_try', 'w', 0, '2000-01-01', '2001-01-01')
-    await call('lend_to_next', 'w', '2000-01-01', 'infinity')
-    await call('lend_from_stream', 'w', 'infinity')
+    await call('lend_to_next_retry', 'w', '2000-01-01')
+    await call('lend_from_unread', 'w')
     await call('recover_deliveries', 'w', 10, 0, null, null)
     await call('recover_delivery', 'w', 0, 'k', 0)
     await call('follow_recoveries', ['w'], ['w'], { w: ['saturated'] }, [0], rows)
@@ -633,7 +633,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('keep_requests', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
 
     await call('append', 's', ...event, null, null, ['x'])
-    await call('begin_erasure', 'x')
+    await call('begin_tenant_erasure', 'x')
     expect(await call('erase_tenant', 'x', 10)).toMatchObject([{ o_events: '1', o_done: true }])
     await owner.query(`insert into millrace.erased_events values (1, 2, '2000-01-01')`)
     expect(await call('sweep_erased', 10)).toEqual([{ sweep_erased: 1 }])
@@ -651,31 +651,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('append_received', 'in', null, 'in', 'y', ['a'], ['t'], ['1'], null)
     await run('call', 'receive', ['in', null, 'in', 'y', ['a', 'b'], ['t', 't'], ['1', '2'], null])
     await call('raise_offsets', 100)
-    await call('join_installation', 'home', null, null)
     await call('append', 's', ...event, null, null, ['x'])
-    await call('assert_resident', ['x'])
-    await call('hold_resident', 'x')
-    await call('first_offsets', 'x')
-    await expect(call('trim_copy', 'x', '{}', null)).rejects.toThrow('lives in this database')
-    await call('settle_tenant', 'x', 'tag')
-    await call('begin_departure', 'x', 'tag', 60_000, true)
     await call('is_undecided', 1)
-    const [packed] = await call<{ export_tenant: string }>('export_tenant', 'x')
-    const { stamp } = JSON.parse(packed!.export_tenant) as { stamp: string }
-    expect(await call('stamp_of', 'x')).toEqual([{ stamp_of: stamp }])
-    await call('shared_trouble', 'x')
-    await call('hold_shared', 'x')
-    await call('leases_of', ['w'])
-    expect(await call('end_departure', 'x', 'eu', stamp)).toEqual([{ end_departure: true }])
-    await call('trim_copy', 'x', '{}', null)
-    await call('import_tenant', 'x', packed!.export_tenant)
-    await call(
-      'import_events',
-      'x',
-      's',
-      '[{"offset":1,"type":"a","data":"1","published_at":"2026-01-01"}]',
-      '[]',
-    )
     await call('publish_event', 'sql', 'a', `[${'[],'.repeat(600)}1]`, 'k', null, '{"a":"b"}', 'once')
     await call('publish_on_commit', 'sql', 'a', '1', 'k', 't', '{"a":"b"}', 'later')
     for (const inner of ['queue_event', 'content_hash']) called.add(inner)
@@ -798,12 +775,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('hold_tenants', ['x', 'y'], true)
     await call('wake_webhooks', 1, ['wh_1'], ['raw'])
     await call('measure_types', 1, 'a')
-    await call('shared_columns')
-    const [shared] = await call<{ export_shared: string }>('export_shared')
-    await owner.query('update millrace.installation set home = false')
-    await call('import_shared', shared!.export_shared)
     await client.query('update millrace.messages set awaited = true; delete from millrace.messages')
-    called.add('refuse_elsewhere').add('wake_awaiting')
+    called.add('wake_awaiting')
     // a new function needs a call above
     expect([...called].toSorted()).toEqual(sources.map(({ name }) => name))
   })

@@ -19,7 +19,7 @@ async function split(errorOf: (items: number[]) => object | false) {
   return { statements, failed }
 }
 
-it.each(['22P05', '23514', '54000', 'P0001', '42P10', 'MR006', 'MR010', 'ZZ001'])(
+it.each(['22P05', '23514', '54000', 'P0001', '42P10', 'MR006', 'ZZ001'])(
   'D6: after %s, only the item at fault fails, and the others keep their order',
   async (code) => {
     expect(await split((items) => items.includes(2) && { code, where })).toEqual({

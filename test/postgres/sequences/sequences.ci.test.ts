@@ -127,21 +127,6 @@ describe('after lost commits', () => {
     expect(await asOwner(version)).not.toEqual(lost)
   })
 
-  it("D1: a standby's lead in the count of tenants' moves fails no transaction", async () => {
-    await asOwner(
-      `select setval('millrace.placement_change', 33)`,
-      'update millrace.installation set placement_change = 1',
-    )
-    await failOver()
-    await open().stream('orders').publish({ type: 'made', data: 1 })
-    const check = ask(
-      database.url,
-      'begin isolation level repeatable read',
-      `select millrace.assert_resident('{acme}')`,
-    )
-    await expect(check).resolves.toHaveLength(1)
-  })
-
   it('D1: a sequence of 31 bits that is almost used up stops no send', async () => {
     await asOwner(`select setval('millrace.deployments_id_seq', 2147483640)`)
     await failOver()

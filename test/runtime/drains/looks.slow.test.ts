@@ -162,15 +162,6 @@ describe('with a job, two customers and a webhook for all events', () => {
     expect([...work.pages.values()]).toMatchObject([{ ...page, events: a.map(() => event) }])
   })
 
-  it('a tenant that has moved away gets no page', async () => {
-    await world.publishFor(['a', 'b'])
-    const move = `insert into millrace.placements (tenant, tag, database, away) values ('a', 'a', 'other', true)`
-    expect(offsetsOf(await lookStopped('first_pages', () => world.sql(move)))).toEqual({
-      b: [2],
-      all: [1, 2],
-    })
-  })
-
   it('W4: webhooks take turns, although their events came together', async () => {
     await world.publishFor(['a', 'b'])
     const claimed = new Set<string>()
@@ -205,7 +196,7 @@ it('N6: a look finds the first target, run, schedule and erasure, which have com
   await store.queue('pushed').send({ data: 1 })
   await store.schedules.put('yearly', { cron: '@yearly', target: { kind: 'queue', name: 'pushed' }, data: 1 })
   await world.publishFor(['a'])
-  await world.sql(`select millrace.begin_erasure('b')`)
+  await world.sql(`select millrace.begin_tenant_erasure('b')`)
   expect(await look({ deployment })).toMatchObject({
     targets: [{ name: 'pushed' }, { name: 'on-orders' }],
     scheduleInMs: expect.any(Number),

@@ -131,18 +131,6 @@ it('lets a portal turn logAnswers on, and refuses what is no boolean', async () 
   })
 })
 
-it('W14 W15: giveUpOn, dead letters and skipped events that were sent move with their tenant', async () => {
-  const { id, portal, offsets, shown } = await arrange('moves', ['a', 'b', 'c'], { giveUpOn: [501, '4xx'] })
-  await portal.giveUp(id, offsets.c!)
-  await skipAll(id)
-  await portal.retry(id, offsets.a!)
-  // as after its success
-  await world.sql(`delete from millrace.deliveries where webhook_id = $1 and state = 'retrying'`, [id])
-  await world.sql('select millrace.import_tenant($1, millrace.export_tenant($1))', [tenant])
-  expect(await shown()).toEqual(['a delivered', 'b skipped', 'c dead'])
-  expect(await portal.get(id)).toMatchObject({ giveUpOn: [501, '4xx'] })
-})
-
 it.for([[200], [600], [413.5], ['413'], ['5xx'], [null]])('refuses giveUpOn: [%j]', async (giveUpOn) => {
   await expect(world.webhook({ giveUpOn: giveUpOn as never })).rejects.toMatchObject({
     code: 'INVALID_INPUT',

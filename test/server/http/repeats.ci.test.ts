@@ -136,7 +136,7 @@ it('forgets a key after 24 hours, and deletes it with later requests or with ret
   await runQuery(db, sql`delete from millrace.receipts`)
   await runQuery(
     db,
-    sql`insert into millrace.receipts select n, '', '', null, false, now() + interval '23.5 hours' from generate_series(1, 12) n`,
+    sql`insert into millrace.receipts (id, result, sealed, expires_at) select n, '', '', now() + interval '23.5 hours' from generate_series(1, 12) n`,
   )
   const first = await queue.send({ data: 1 }, key)
   await pass(23)

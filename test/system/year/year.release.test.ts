@@ -18,7 +18,6 @@ const neverFilled: Record<string, string> = {
   missed_releases: 'needs two sessions; the next claim takes the row',
   stopping_runs: 'needs a cancellation while code runs; the sweep deletes the row after its lease',
   queue_fronts: "needs another session's old snapshot; the sweep deletes the row after it",
-  placements: 'only with several databases; a row for each tenant',
   queued_changes: 'no row outlives its transaction',
   truncations: 'likewise',
   saved_deliveries:

@@ -79,15 +79,13 @@ it.each<[string, object]>([
   expect(error).not.toContain('§')
 })
 
-it('keeps credentials encrypted, through a new key and the move of a tenant', async () => {
+it('keeps credentials encrypted, through a new key', async () => {
   const created = await store.webhooks.create({ ...guarded, tenant: 'acme' })
   const queue = await store.queue('jobs').configure({ target: { url: 'https://ada:pass-word@a.example/' } })
   const rows = await world.sql('select w::text, q::text from millrace.webhooks w, millrace.queues q')
   expect(JSON.stringify([created, queue, rows])).not.toMatch(/b:secret|an-api-key|pass-word/)
   const sealer = await createSealer({ current: newKey, previous: [key] })
   expect(await resealSecrets(world.db, sealer)).toEqual({ resealed: 5, current: 0, unreadable: [] })
-  await world.sql(`select millrace.import_tenant('acme', millrace.export_tenant('acme'));
-    update millrace.webhooks set suspended = false`)
   await storeWith(newKey).webhooks.test(created.id)
   expect(sent.pop()!.headers).toMatchObject({ authorization: 'Bearer test-token', ...guarded.secretHeaders })
   expect(await authorizationOfQueue(newKey)).toBe(`Basic ${btoa('ada:pass-word')}`)

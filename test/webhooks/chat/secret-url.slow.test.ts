@@ -108,14 +108,12 @@ it('W12: an update replaces the URL, and keeps it if it gets what is shown', asy
   expect(await rowsWith(dbOf(app), [slackToken])).toEqual([])
 })
 
-it('W6, W12: the URL lasts through a new key and the move of its tenant, and is checked at each request', async () => {
+it('W6, W12: the URL lasts through a new key, and is checked at each request', async () => {
   const { app, receiver, input } = await setUp('moved')
   const { id } = await app.store.webhooks.create({ ...input, tenant: 'moved' })
   await app.close()
   const current = 'a-new-key-for-these-tests-0123456789'
   await resealSecrets(dbOf(app), await createSealer({ current, previous: [encryptionKey] }))
-  await runQuery(dbOf(app), sql`select millrace.import_tenant('moved', millrace.export_tenant('moved'))`)
-  await runQuery(dbOf(app), sql`update millrace.webhooks set suspended = false`)
   const webhooksWith = (env: object) =>
     declare(apps.create({}, { MILLRACE_ENCRYPTION_KEY: current, ...env }), 'moved').store.webhooks
   expect(await webhooksWith({}).test(id)).toMatchObject({ delivered: true })

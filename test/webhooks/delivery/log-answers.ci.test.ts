@@ -89,20 +89,6 @@ it('O3: erases answers with their event or tenant, also after a trim, and expire
   expect(await stored()).toEqual([])
 })
 
-it('moves the setting and the answers with a tenant, and takes one from a database without them', async () => {
-  const { id } = await world.webhook({ logAnswers: true, tenant: 'acme' })
-  await world.publishFor(['acme'])
-  await deliver(1)
-  const [row] = await world.sql(`select millrace.export_tenant('acme') as data`)
-  await world.sql(`select millrace.import_tenant('acme', $1)`, [row!.data])
-  expect(await answersOf(id)).toEqual(['got 0'])
-  expect(await store().webhooks.get(id)).toMatchObject({ logAnswers: true })
-  await world.sql(`select millrace.import_tenant('acme', ($1::jsonb #- '{webhooks,0,log_answers}')::text)`, [
-    row!.data,
-  ])
-  expect(await store().webhooks.get(id)).toMatchObject({ logAnswers: false })
-})
-
 // more than ten webhooks are described in another way
 it.for([1, 11])('spends no byte on answers for %i webhooks without logAnswers', async (count) => {
   for (let n = 0; n < count; n++) await world.webhook({ tenant: 'acme' })

@@ -43,15 +43,6 @@ const calls: [string, (one: Paused) => Promise<unknown>][] = [
         `select millrace.forget_deliveries_to(millrace.ensure_stream('orders'), array[${last}], array['${id}'])`,
       ),
   ],
-  [
-    "a tenant's arrival",
-    ({ platform }) =>
-      platform.sql(`
-      update millrace.webhooks set suspended = true;
-      update millrace.installation set database_name = 'home';
-      select millrace.settle_tenant('acme', 'tag');
-      update millrace.installation set database_name = null`),
-  ],
   ['giveUp', ({ webhooks, id, refused }) => webhooks.giveUp(id, refused)],
   ['retry', ({ webhooks, id, refused }) => webhooks.retry(id, refused)],
   ['recover', ({ webhooks, id }) => webhooks.recover(id)],

@@ -380,20 +380,3 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     expect(all.filter((data) => data >= count - 1)).toEqual([count - 1, count])
   })
 })
-
-it("W22: a try by hand during a tenant's move keeps the retry's time", async () => {
-  const platform = await startPlatform({ forwarders: 1 })
-  const { id } = await platform.webhook('shop')
-  const { webhooks } = platform.store
-  platform.endpoints.answer = () => ({ status: 500 })
-  await platform.publish([{ data: 0, tenant: 'acme' }])
-  await platform.advance(10 * second)
-  const before = await webhooks.deliveries(id)
-  await platform.sql(`select millrace.import_tenant('acme',
-    json_build_object('trouble', (select json_agg(delivery) from millrace.shared_trouble('acme')))::text)`)
-  expect(await webhooks.recover(id)).toMatchObject({ resent: 0 })
-  await webhooks.retry(id, before.deliveries[0].offset, { early: true })
-  await platform.sql(`update millrace.installation set database_name = 'home'`)
-  await platform.sql(`select millrace.settle_tenant('acme', 'tag')`)
-  expect((await webhooks.deliveries(id)).deliveries[0].trouble.dueAt).toBe(before.deliveries[0].trouble.dueAt)
-})

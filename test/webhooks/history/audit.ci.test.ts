@@ -253,7 +253,7 @@ it('W21: a request that is repeated with its Idempotency-Key is one change', asy
 it("W21: erasing a tenant erases its history, also of changes meanwhile, which never count as the tenant's events", async () => {
   const { id } = await store.webhooks.create({ stream, tenant: 'gone', url })
   expect(await store.tenants.get('gone')).toMatchObject({ lastEventAt: null })
-  await world.sql(`select millrace.begin_erasure('gone')`)
+  await world.sql(`select millrace.begin_tenant_erasure('gone')`)
   await store.webhooks.pause(id)
   expect(await eventsOf(id)).toHaveLength(2)
   expect(await store.tenants.erase('gone')).toMatchObject({ done: true, events: 0, webhooks: 1 })

@@ -333,7 +333,6 @@ it('events count as stalled if nothing creates their runs', async () => {
 
 it.each([
   ['select', { cron: '61 * * * *' }, 'the job "job": cron is not a valid cron expression'],
-  [`update millrace.installation set database_name = 'home'`, {}, 'an app needs a single database'],
   [
     `insert into millrace.schedules (name, target_kind, target, every_ms, catch_up, data) values ('job', 'queue', 'other', 1000, 'last', '1')`,
     yearly,
@@ -346,7 +345,6 @@ it.each([
   platform.code = codeOf({ job })
   await platform.publish([{ data: 1 }])
   await platform.untilArrived(1, 1_000)
-  await platform.sql('update millrace.installation set database_name = null')
   expect(platform.logs[0]).toMatchObject({
     level: 'error',
     facts: { err: { message: expect.stringContaining(error) } },

@@ -114,7 +114,7 @@ describe.each(ways)('in %s', (_, options) => {
     for (const [name, count] of Object.entries({ large: 8_000, small: 1 })) {
       await addEvents(platform, name, count)
       await addEvents(platform, 'kept', count, name)
-      await platform.sql('select millrace.begin_erasure($1)', [name])
+      await platform.sql('select millrace.begin_tenant_erasure($1)', [name])
     }
     await platform.sql(`update millrace.streams set retain_count = 0 where name in ('large', 'small');
       insert into millrace.successes (webhook_id, id, at, count, entries)

@@ -26,7 +26,7 @@ export interface TailNews {
   /** The offset of the last committed event. */
   newest: number
   events: Map<Audience, StoredEvent[]>
-  /** These have more than fits, or their tenant has moved. Their `events` are incomplete. */
+  /** These have more than fits. Their `events` are incomplete. */
   skipped: Audience[]
 }
 

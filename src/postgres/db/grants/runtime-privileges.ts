@@ -65,7 +65,6 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   dedupeTenants: all,
   setAside: all,
   scans: ['SELECT', 'UPDATE'],
-  placements: all,
   queues: ['SELECT', 'INSERT', 'UPDATE'],
   paces: all,
   starts: all,
@@ -106,7 +105,4 @@ export const sequencePrivileges: Record<string, 'SELECT' | 'USAGE'> = {
   // send_messages takes the ids before it inserts the rows
   messages_id_seq: 'USAGE',
   lock_fence: 'USAGE',
-  // read to detect an old snapshot
-  placement_change: 'SELECT',
-  offset_range: 'USAGE',
 }

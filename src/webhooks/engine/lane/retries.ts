@@ -250,7 +250,7 @@ export class Retries {
     const { order, outbox } = this.#options
     const wanted = order.takeReloads(maxUnitsPerLoad)
     if (wanted.length === 0) return
-    // After a tenant's move, a unit can have two heads. A load would skip one that has just failed, and pass it (W3).
+    // A unit can have two heads, as after `recover`. A load would skip one that has just failed, and pass it (W3).
     const failed = outbox.unitsWith('retrying')
     for (const name of wanted) if (failed.has(name)) order.reloadAfterFlush(name)
     const names = wanted.filter((name) => !failed.has(name))

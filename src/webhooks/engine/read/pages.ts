@@ -15,7 +15,7 @@ export interface Pages {
   peek(stream: string, after: number): SharedPage | null
   /** Call this when a wake arrives: pages read before may miss new events. */
   wake(stream: string): void
-  /** Call this when a tenant has moved here: its events lie between those that were already read. */
+  /** Call this when pages may be out of date, as after an erasure or a lost connection. */
   forget(): void
   /**
    * The stream is known to reach up to this offset. Works like {@link wake}, but pages that were read that far stay

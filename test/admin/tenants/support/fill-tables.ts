@@ -82,10 +82,10 @@ async function fillRuns(store: Millrace, tenant: string): Promise<void> {
   await signalRun(store.db, 'job', { dedupeKey: tenant }, 'early', '1')
 }
 
-/** Adds a row of the tenant, who lives in the database `home`, to every table that can have one. */
+/** Adds a row of the tenant to every table that can have one. */
 export async function fillTenant(store: Millrace, tenant: string): Promise<void> {
   const { db } = store
-  const { placements, deliveries, attempts, successes } = db.tables
+  const { deliveries, attempts, successes } = db.tables
   const event = { type: 'placed', tenant, data: 1 }
   const { offset } = await store.stream('orders').publish(event, { idempotencyKey: tenant })
   const { id } = await store.webhooks.create({ stream: 'orders', tenant, url })
@@ -95,7 +95,6 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   await fillRuns(store, tenant)
   await saveOffset(db, { stream: 'orders', consumer: 'reader', tenant }, offset)
   for (const row of [
-    sql`${placements} (tenant, tag, database, away) values (${tenant}, ${tenant}, 'home', false)`,
     sql`${db.tables.readerStates} (stream_id, kind, tenant, name, missed)
       select stream_id, 'consumer', tenant, consumer, 1 from ${db.tables.offsets} where tenant = ${tenant}`,
     sql`${db.tables.queueTurns} select 0, count(*), 0, ${tenant}::text from ${db.tables.queueTurns}`,
@@ -109,7 +108,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${db.tables.failedEvents} (stream_id, "offset", tenant) values (0, ${offset}, ${tenant})`,
     sql`${db.tables.dedupeTenants} values (0, 'infinity', 0, ${tenant}, 'key')`,
     sql`${db.tables.cancellations} values (1, 0, ${tenant}, 'key', 'removed')`,
-    sql`${db.tables.receipts} values (${tenant}, '{}', '', ${tenant}, true, 'infinity')`,
+    sql`${db.tables.receipts} (id, result, sealed, tenant, expires_at) values (${tenant}, '{}', '', ${tenant}, 'infinity')`,
     sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,
     sql`${deliveries} (webhook_id, "offset", state) values (${id}, ${offset}, 'dead')`,
     sql`${attempts} (webhook_id, "offset", attempt, at, duration_ms, outcome) values (${id}, ${offset}, 1, now(), 1, 'dead')`,

@@ -127,6 +127,7 @@ export const routinesOfCustomers: Routine[] = [
   ['suspending a tenant', (db) => runQuery(db, sql`select millrace.suspend_tenant('c7', true, null)`)],
   [
     'erasing a tenant',
-    (db) => runQuery(db, sql`select millrace.begin_erasure('c7'), millrace.erase_tenant('c7', 100000)`),
+    (db) =>
+      runQuery(db, sql`select millrace.begin_tenant_erasure('c7'), millrace.erase_tenant('c7', 100000)`),
   ],
 ]

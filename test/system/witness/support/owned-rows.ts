@@ -43,7 +43,6 @@ export const unusedTables: readonly string[] = [
   'sources',
   'skipped_events',
   'failed_events',
-  'placements',
   'receipts',
   'schedules',
   'run_totals',

@@ -1,8 +1,7 @@
 -- Makes sure that a tenant exists before it gets a webhook or a key, and returns whether it is suspended. Until the
 -- caller commits, the tenant can't be suspended, resumed or erased, so those functions also see the new webhook or
--- key. With p_anywhere, the tenant can belong to another database, because the home database has the keys of all
--- tenants.
-CREATE OR REPLACE FUNCTION "millrace"."hold_tenant"(p_tenant text, p_anywhere boolean DEFAULT false) RETURNS boolean
+-- key.
+CREATE OR REPLACE FUNCTION "millrace"."ensure_tenant"(p_tenant text) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_suspended boolean;
@@ -16,9 +15,6 @@ BEGIN
   END LOOP;
   IF v_erasing THEN
     RAISE EXCEPTION 'the tenant is being erased' USING ERRCODE = 'MR005';
-  END IF;
-  IF NOT p_anywhere THEN
-    PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]);
   END IF;
   RETURN v_suspended;
 END

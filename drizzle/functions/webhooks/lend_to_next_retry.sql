@@ -1,8 +1,8 @@
--- Like lend_try, for one of the retries of a webhook that are due next: the first that can take such a try. It leaves out those that are due after
--- p_before. Returns whether there is one.
+-- Like lend_try, for one of the retries of a webhook that are due next: the first that can take such a try.
+-- Returns whether there is one.
 --
 -- It relies on its callers' planner settings.
-CREATE OR REPLACE FUNCTION "millrace"."lend_to_next"(p_id text, p_since timestamptz, p_before timestamptz) RETURNS boolean
+CREATE OR REPLACE FUNCTION "millrace"."lend_to_next_retry"(p_id text, p_since timestamptz) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_head record;
@@ -11,7 +11,7 @@ BEGIN
   SELECT (array_agg(d."offset" ORDER BY greatest(d.lent_from, now()), d.due_at))[1] AS "offset", max(d.lent_through) AS lent_through
     INTO v_head FROM (
       SELECT d."offset", d.lent_through, d.lent_from, d.due_at FROM "millrace"."deliveries" d
-        WHERE d.webhook_id = p_id AND d.state = 'retrying' AND d.due_at < p_before ORDER BY d.due_at LIMIT 100) d
+        WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 100) d
     WHERE d.lent_through IS NOT NULL;
   IF v_head."offset" IS NOT NULL AND p_since IS NOT NULL THEN
     PERFORM "millrace"."lend_try"(p_id, v_head."offset", p_since, v_head.lent_through);

@@ -1,9 +1,9 @@
--- A saturated webhook's new events wait in the stream, and have no rows. This passes the newest to lend_to_next (W18). While a retry
+-- A saturated webhook's new events wait in the stream, and have no rows. This passes the newest to lend_to_next_retry (W18). While a retry
 -- takes its tries, it sets `seen_through`. Claims then take the webhook for each later event, and the flush that releases it comes
 -- here again.
 --
 -- It relies on its callers' planner settings.
-CREATE OR REPLACE FUNCTION "millrace"."lend_from_stream"(p_id text, p_before timestamptz) RETURNS void
+CREATE OR REPLACE FUNCTION "millrace"."lend_from_unread"(p_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_webhook record;
@@ -29,7 +29,7 @@ BEGIN
         WHERE v_webhook.tenant IS NOT NULL AND e.tenant = ANY (ARRAY[v_webhook.tenant])
           AND e.stream_id = v_webhook.stream_id AND e."offset" > v_webhook.after
         ORDER BY e.tenant DESC, e."offset" DESC LIMIT CASE WHEN v_webhook.types IS NULL THEN 1 ELSE 1000 END)) e;
-  IF "millrace"."lend_to_next"(p_id, v_new.since, p_before) THEN
+  IF "millrace"."lend_to_next_retry"(p_id, v_new.since) THEN
     v_seen := v_new.last;
   END IF;
   IF v_seen IS DISTINCT FROM v_webhook.seen_through THEN
