@@ -9,11 +9,8 @@ CREATE OR REPLACE FUNCTION "millrace"."belongs_to_environment"(p_name text, p_id
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  -- a role may have the grants of an earlier release
-  IF has_table_privilege('"millrace"."ancestry"'::regclass::oid, 'SELECT') THEN
-    IF EXISTS (SELECT FROM "millrace"."ancestry" a WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i)) THEN
-      RETURN false;
-    END IF;
+  IF EXISTS (SELECT FROM "millrace"."ancestry" a WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i)) THEN
+    RETURN false;
   END IF;
   -- Every claim runs this, and each transaction prepares the expressions that it reaches, so the usual ones are short.
   IF p_name = p_environment THEN

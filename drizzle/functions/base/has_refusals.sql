@@ -2,10 +2,6 @@
 CREATE OR REPLACE FUNCTION "millrace"."has_refusals"() RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  -- a role with the grants of an earlier release works on, and sets nothing aside
-  IF NOT has_table_privilege('"millrace"."set_aside"'::regclass::oid, 'UPDATE') THEN
-    RETURN false;
-  END IF;
   RETURN coalesce((SELECT max(a.retry_at) FROM "millrace"."set_aside" a) > now() - interval '2 minutes', false);
 END
 $$;

@@ -53,9 +53,7 @@ BEGIN
     RETURN;
   END IF;
   -- before this transaction wakes anybody itself
-  IF has_function_privilege('"millrace"."relay_state"'::regproc::oid, 'EXECUTE') THEN
-    v_relay := "millrace"."relay_state"();
-  END IF;
+  v_relay := "millrace"."relay_state"();
   IF v_ask.deployment IS NOT NULL THEN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
   END IF;

@@ -4,8 +4,6 @@ CREATE OR REPLACE FUNCTION "millrace"."continue_scans"(p_limit integer, OUT o_re
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit) AS $$
 DECLARE
-  -- the grants of 0.8.0 lack this, and such a role then keeps saved deliveries and `failed_events`
-  v_sees_saved CONSTANT boolean := has_table_privilege('"millrace"."saved_deliveries"', 'SELECT');
   v_scan record;
   v_position text[];
 BEGIN
@@ -13,12 +11,12 @@ BEGIN
   o_more := false;
   FOR v_scan IN SELECT s.name, s.position FROM "millrace"."scans" s WHERE s.due_at <= now() ORDER BY s.name FOR UPDATE SKIP LOCKED LOOP
     -- the scan of deliveries begins with the saved ones
-    IF (SELECT "millrace"."forget_resends"(p_limit) >= p_limit WHERE v_sees_saved AND v_scan.name = 'deliveries' AND v_scan.position[1] IS NULL) THEN
+    IF (SELECT "millrace"."forget_resends"(p_limit) >= p_limit WHERE v_scan.name = 'deliveries' AND v_scan.position[1] IS NULL) THEN
       v_position := '{}';
     ELSIF v_scan.name = 'deliveries' THEN
       SELECT t.o_position, t.o_removed INTO v_position, o_removed FROM "millrace"."tidy_deliveries"(v_scan.position, p_limit) t;
     ELSIF v_scan.name = 'failed events' THEN
-      v_position := CASE WHEN NOT v_sees_saved THEN NULL WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;
+      v_position := CASE WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;
     ELSIF v_scan.name = 'readers' THEN
       v_position := "millrace"."forget_readers"(v_scan.position, p_limit);
     ELSE

@@ -7,8 +7,7 @@ DECLARE
   v_after bigint;
 BEGIN
   SELECT (w.resend ->> 'after')::bigint INTO v_after FROM "millrace"."webhooks" w WHERE w.id = p_id AND w.resend IS NOT NULL FOR UPDATE;
-  -- the grants of 0.8.0 lack this
-  IF NOT FOUND OR NOT has_table_privilege('"millrace"."saved_deliveries"', 'INSERT') THEN
+  IF NOT FOUND THEN
     RETURN;
   END IF;
   INSERT INTO "millrace"."saved_deliveries" AS s (webhook_id, "offset", is_owed)

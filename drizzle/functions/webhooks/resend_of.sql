@@ -16,8 +16,7 @@ BEGIN
   SELECT w.stream_id, w.tenant, w.types, w."offset", r.* INTO v_webhook FROM "millrace"."webhooks" w
     CROSS JOIN LATERAL jsonb_to_record(w.resend) AS r (after bigint, origin bigint, "startedAt" text, total bigint, "totalCapped" boolean)
     WHERE w.id = p_id AND w.resend IS NOT NULL;
-  -- the grants of 0.8.0 lack this
-  IF NOT FOUND OR NOT has_table_privilege('"millrace"."saved_deliveries"', 'SELECT') THEN
+  IF NOT FOUND THEN
     RETURN NULL;
   END IF;
   SELECT count(*) INTO v_waiting FROM (

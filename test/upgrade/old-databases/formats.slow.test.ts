@@ -10,7 +10,7 @@ import { assertMigrated } from '../../../src/postgres/db/migrate/check-migration
 import { appendEach } from '../../../src/events/streams/append-events.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import type { MigrationFile } from '../../../src/postgres/db/migrate/migration-file.ts'
-import { objectsOf } from '../../../src/postgres/db/migrate/objects.ts'
+import { droppedBy } from '../../../src/postgres/db/migrate/objects.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import type { Db, DirectConnection } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
@@ -167,8 +167,9 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     )
     const custom = async (): Promise<HeldGrant[]> =>
       (await heldGrants(db)).filter(({ role, name }) => role === limited.name || name === 'send_messages')
-    const kept = new Set(objectsOf(files).map(({ name }) => name))
-    const before = (await custom()).filter(({ name, privilege }) => privilege !== 'EXECUTE' || kept.has(name))
+    const dropped = droppedBy(files)
+    const held = await custom()
+    const before = held.filter(({ name }) => !dropped.includes(name))
     const later = withLater(`CREATE FUNCTION "millrace"."later"() RETURNS integer RETURN 7;
       REVOKE ALL ON FUNCTION "millrace"."later" FROM PUBLIC`)
     expect((await migrate(db, { files: later })).roles).toEqual([
@@ -180,7 +181,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     expect(await select(app.db, 'select millrace.later()')).toEqual([7])
     const after = await custom()
     const all = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
-    const had = (name: string) => before.some((grant) => grant.name === name)
+    const had = (name: string) => held.some((grant) => grant.name === name)
     const hasRuns = had('runs')
     const needed = {
       reader_states: ['SELECT', 'UPDATE', 'DELETE'],
@@ -320,25 +321,41 @@ it('lets a role with grants on columns of the webhooks go on seeking, changing a
   expect(await createMillrace({ db: support.db }).webhooks.history(id)).toHaveLength(1)
 })
 
-it("lets a role that gets 0.8.0's grants after the migration go on cleaning up and recovering", async () => {
+it('gives a role with hand-picked grants what the functions of the last release did without', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(receiver.close)
+  const { db, addRole } = await createPlace()
+  await restore(db, 12, receiver.url)
+  const app = await addRole('app')
+  await grantAsIn(db, 12, app.name)
+  await runScript(
+    db,
+    `revoke insert on millrace.api_keys from ${app.name};
+    revoke all on millrace.ancestry, millrace.set_aside, millrace.saved_deliveries from ${app.name};
+    revoke execute on function millrace.relay_state from ${app.name}`,
+  )
+  expect((await migrate(db, { files })).roles).toEqual([{ name: app.name, kind: 'custom' }])
+  expect(await missingGrants(app.db)).toEqual(['INSERT on table api_keys', 'UPDATE on table api_keys'])
+  const store = createMillrace({ db: app.db, webhooks: { targets: { allowInsecure: true } } })
+  await store.stream('bills').publish({ type: 'bill.sent', data: 1 })
+  const { id } = await store.webhooks.create({ stream: 'bills', url: `${receiver.url}/new`, from: 'now' })
+  await store.webhooks.seek(id, { offset: 0 })
+  expect(await store.webhooks.get(id)).toMatchObject({ resend: { left: 1 } })
+  await drainOnce(app.db)
+  expect(receiver.requests.filter(({ path }) => path === '/new')).toHaveLength(1)
+})
+
+it("refuses the work of a role that gets an earlier release's grants after the migration, and says what it lacks", async () => {
   const { db, addRole } = await createPlace()
   await migrate(db, { files })
   const app = await addRole('app')
   await grantAsIn(db, 11, app.name)
-  const store = createMillrace({ db })
-  await store.stream('orders').publish({ type: 'order.new', data: 1 })
-  const { id } = await store.webhooks.create({
-    stream: 'orders',
-    url: 'https://a.example/',
-    from: 'now',
-    allTenants: true,
-  })
-  await store.webhooks.seek(id, { offset: 0 })
   await runScript(db, `update "millrace".scans set due_at = now()`)
-  await select(app.db, 'select millrace.continue_scans(100)')
-  expect(await select(db, 'select name from millrace.scans where due_at <= now()')).toEqual([])
-  expect(await createMillrace({ db: app.db }).webhooks.redrive(id)).toBe(0)
-  expect(await createMillrace({ db: app.db }).webhooks.get(id)).toMatchObject({ resend: null })
+  await expect(select(app.db, 'select millrace.continue_scans(100)')).rejects.toMatchObject({
+    code: 'PERMISSION_DENIED',
+    message: expect.stringMatching(/millrace grants.*saved_deliveries/),
+  })
+  expect(await missingGrants(app.db)).toContain('SELECT on table saved_deliveries')
 })
 
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {

@@ -143,6 +143,12 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['SELECT', 'api_keys', 'scopes', 'SELECT (streams, revision)', 'api_keys'],
     ['INSERT', 'api_keys', 'scopes', 'INSERT (streams, revision)', 'api_keys'],
   ],
+  '0111_today_only': [
+    ['SELECT', 'installation', 'environment', 'SELECT (id)', 'installation'],
+    ['SELECT', 'installation', 'environment', 'SELECT', 'ancestry'],
+    ['SELECT', 'webhooks', 'id', 'SELECT', 'set_aside'],
+    ['SELECT', 'deliveries', 'state', 'SELECT (webhook_id, "offset", is_owed)', 'saved_deliveries'],
+  ],
 }
 
 function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {
@@ -225,6 +231,18 @@ const needsOf: Record<string, Needs> = {
     },
   },
   '0100_named_databases_and_watches': { 'SELECT installation': { database_identity: 'EXECUTE' } },
+  // until here, functions did without these, so a role that was set up later may lack them
+  '0111_today_only': {
+    'SELECT installation': { ancestry: 'SELECT' },
+    'SELECT webhooks': { set_aside: 'SELECT' },
+    'SELECT messages': { set_aside: 'SELECT' },
+    'UPDATE webhooks': { set_aside: all },
+    'UPDATE messages': { set_aside: all },
+    'SELECT deliveries': { saved_deliveries: 'SELECT' },
+    'UPDATE deliveries': { saved_deliveries: all },
+    'DELETE deliveries': { saved_deliveries: all },
+    'INSERT workers': { relay_state: 'EXECUTE' },
+  },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
