@@ -27,9 +27,6 @@ BEGIN
     ELSIF NOT pg_try_advisory_xact_lock("millrace"."worker_lock"(v_own.name)) THEN
       RETURN true;
     END IF;
-  -- for a listener of 0.6.0, which may connect just after a relay was lost
-  ELSIF v_own."pollsForMs" IS NULL AND has_function_privilege('"millrace"."check_relay"'::regproc::oid, 'EXECUTE') THEN
-    PERFORM "millrace"."check_relay"();
   END IF;
   INSERT INTO "millrace"."workers" (
       name, kind, host, version, app, deployment, jobs, refusal, database_identity, started_at, seen_at, polls_until, sleeps_until)

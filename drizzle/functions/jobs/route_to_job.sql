@@ -4,8 +4,7 @@
 -- If more than a page is waiting, the events of small tenants come first: see events_ahead. The trigger remembers them until
 -- its offset has passed them.
 --
--- The run of an event of 512 bytes or more shares its data: see shared_bytes and keep_event_data. Earlier releases can run
--- it, but would show the stand-in. So this waits until a release that knows it has declared the job.
+-- The run of an event of 512 bytes or more shares its data: see shared_bytes and keep_event_data.
 CREATE OR REPLACE FUNCTION "millrace"."route_to_job"(
   p_stream_id integer,
   p_queue_id integer,
@@ -30,7 +29,6 @@ DECLARE
   v_seen bigint;
   v_until bigint;
   v_ahead bigint[];
-  v_shares boolean;
   v_size integer;
   v_offsets bigint[];
   v_ids bigint[];
@@ -42,7 +40,7 @@ BEGIN
     RETURN;
   END IF;
   SELECT s.name INTO v_stream FROM "millrace"."streams" s WHERE s.id = p_stream_id;
-  SELECT o -> 'from', j.declaration -> 'sharesEventData' = 'true' INTO v_from, v_shares
+  SELECT o -> 'from' INTO v_from
     FROM "millrace"."jobs" j CROSS JOIN jsonb_array_elements(j.declaration -> 'on') o
     WHERE j.queue_id = p_queue_id AND o ->> 'stream' = v_stream;
   v_seen := greatest(v_trigger.seen_through, v_trigger."offset" + v_rows);
@@ -75,7 +73,7 @@ BEGIN
     o_routed := o_routed + 1;
     v_data[o_routed] := v_event.data::text;
     v_size := octet_length(v_data[o_routed]);
-    IF v_shares AND v_size >= 512 AND v_event."offset" > v_trigger.shares_after THEN
+    IF v_size >= 512 AND v_event."offset" > v_trigger.shares_after THEN
       v_data[o_routed] := format('"Stored with its event: %s bytes"', v_size);
     END IF;
     v_offsets[o_routed] := v_event."offset";
@@ -88,7 +86,7 @@ BEGIN
   o_more := v_rows = 0 OR v_bytes <= 0;
   UPDATE "millrace"."job_triggers" t
     SET "offset" = coalesce(v_through, t."offset"), seen_through = v_trigger.seen_through,
-        shares_after = coalesce(t.shares_after, CASE WHEN v_shares THEN "millrace"."last_offset"() END),
+        shares_after = coalesce(t.shares_after, "millrace"."last_offset"()),
         routed_ahead = CASE WHEN v_trigger.routed_ahead IS NOT NULL THEN (
           SELECT array_agg(a."offset") FROM unnest(v_trigger.routed_ahead) AS a ("offset")
             WHERE a."offset" > coalesce(v_through, t."offset")) END

@@ -71,7 +71,7 @@ BEGIN
             'slowed', CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > now() OR w.failing_since IS NOT NULL THEN json_build_object(
               'pauseMs', coalesce(ceil(1000 * extract(epoch FROM w.slowed_until - now())), -60000), -- none: as if it were long over
               'rate', CASE WHEN w.slowdown_ends_at > now() THEN w.slowed_rate END,
-              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())), 'futileRounds', 0, -- only 0.8.0 reads it
+              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())),
               'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
                 'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
                 'refused', (SELECT count(*) FROM (

@@ -3,7 +3,7 @@
 -- arguments are those of flush_outcomes.
 --
 -- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
--- the try fails. The database does both, so that a worker of an earlier release uses up no attempt either.
+-- the try fails.
 CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_succeeded boolean[], p_flags jsonb, p_rows json, p_log json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
@@ -22,16 +22,15 @@ DECLARE
 BEGIN
   FOR v_step IN
     SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
-      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "endsInMs" integer, "isForBacklog" boolean))
-        WITH ORDINALITY AS a (id, "pauseMs", rate, ends_in_ms, is_for_backlog, place)
-      -- 0.8.0 has a rate that only holds retries, and gives its rates no end
-      WHERE a."pauseMs" IS NOT NULL AND a.is_for_backlog IS NOT TRUE AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "endsInMs" integer))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, ends_in_ms, place)
+      WHERE a."pauseMs" IS NOT NULL AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
   LOOP
     UPDATE "millrace"."webhooks" w
       SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
         -- a flush is late, which must not prolong the slowdown each time
         slowdown_ends_at = CASE WHEN v_step.rate IS NULL OR w.slowdown_ends_at > v_now + interval '2 seconds' THEN w.slowdown_ends_at
-          ELSE v_now + coalesce(v_step.ends_in_ms * interval '1 millisecond', interval '1 minute') END,
+          ELSE v_now + v_step.ends_in_ms * interval '1 millisecond' END,
         slowed_since = coalesce(CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > v_now - interval '1 minute' THEN w.slowed_since END, v_now)
       WHERE w.id = v_step.id;
   END LOOP;

@@ -7,8 +7,6 @@ CREATE OR REPLACE FUNCTION "millrace"."seek_deliveries"(p_id text, p_offset bigi
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit) SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$
 BEGIN
-  -- earlier releases only call this function, and what a resend has saved is wrong after their seek
-  UPDATE "millrace"."webhooks" w SET resend = NULL WHERE w.id = p_id AND w.resend IS NOT NULL;
   DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > p_offset;
   IF NOT p_skip THEN
     RETURN (SELECT count(*) FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state <> 'dead');

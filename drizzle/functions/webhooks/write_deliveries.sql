@@ -6,16 +6,14 @@
 -- The worker may not know yet that a delivery was given up (W14). So it changes no dead letter, nor one that is being sent again,
 -- which has lost its unit.
 --
--- A row with `refers` points to its answer in the log instead of repeating it. Versions that only read last_answer
--- don't set that.
+-- A row with `refers` points to its answer in the log instead of repeating it.
 --
 -- A row with `formatError` waits at least as long as its format has failed already, up to 15 minutes, so the delay doubles
 -- whichever process tries next.
 --
--- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
--- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
--- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code. 0.7.0
--- says that after a 502 or 503 too.
+-- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those
+-- without a request don't say, and are early if the planned time hasn't come. `earlyInMs` is the time until the next try may be
+-- early, and `isUnreached` says that the request can't have reached the customer's code.
 --
 -- After a 429, 502, 503 or 52x, the next try is a step of the ladder: within half the time for which the event has been failing.
 -- With `isSpared`, the last attempt itself becomes that step, until the ladder ends.
@@ -95,7 +93,7 @@ BEGIN
       CROSS JOIN LATERAL (
         SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
           h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS may_borrow,
-          (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
+          r."isUnreached" IS TRUE AS is_unreached,
           now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
           -- a redrive begins anew
           CASE WHEN was.attempts > 0 THEN coalesce(was.first_failed_at, was.created_at) ELSE now() END AS first_failed_at

@@ -203,8 +203,6 @@ export interface StoredJob extends Pick<ReadyMessage, MessageDefault>, Deadlines
   endHook?: string
   /** @internal See drizzle/functions/runs/failed_by_calls.sql. */
   atMostOnce?: true
-  /** This release can show a run that has no copy of its event's data: see drizzle/functions/jobs/route_to_job.sql. */
-  sharesEventData?: true
   schedule: { cron: string; timeZone: string; catchUp: CatchUp } | null
   /** See drizzle/functions/queues/scheduled_options.sql. */
   overlap?: 'skip'
@@ -253,7 +251,6 @@ export function checkJob(job: JobDeclaration): StoredJob {
     schedule: scheduleOf(job),
     ...overlapOf(job),
     on: byStream(on),
-    ...(on.length > 0 && !job.consumer && { sharesEventData: true }),
     ...routingOf(job),
     ...(job.consumer && { consumer: job.consumer }),
   }

@@ -156,10 +156,10 @@ describe('after the relay is lost', () => {
     await expect.poll(() => woken, patience).toEqual(['all'])
   })
 
-  it('N7: a worker of 0.6.0 that connects is asked to poll', async () => {
+  it('N7: a check of a lost relay asks listeners to poll', async () => {
     const { owner, offer, heard } = await open()
     await offer().then(() => heard())
-    await owner.query(`select millrace.note_worker('{"name":"forwarder:a","version":"","jobs":[]}', null)`)
+    await owner.query('select millrace.check_relay()')
     expect(await heard(/ all /)).toEqual(['again all relay', 'soon all relay'])
     await owner.query('begin isolation level serializable; select millrace.check_relay(); commit')
     expect(await heard(/ all/), 'its session cannot tick').toEqual(['again all', 'soon all'])

@@ -158,16 +158,3 @@ describe('J3: a run that shares the data of its event', () => {
     ).toEqual([])
   })
 })
-
-it('a job that an earlier release has declared gets copies, which that release can show', async () => {
-  const { name, publish } = await declare()
-  await rowsOf(
-    `update millrace.jobs set declaration = declaration - 'sharesEventData' where declaration ->> 'name' = $1`,
-    name,
-  )
-  await publish()
-  await routeEvents(open.db)
-  expect(
-    await rowsOf('select data from millrace.messages where queue_id = millrace.ensure_queue($1)', name),
-  ).toEqual([{ data }])
-})
