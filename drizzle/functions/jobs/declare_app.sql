@@ -16,7 +16,6 @@ DECLARE
   v_formats text[];
   v_note text;
   v_wait interval;
-  v_new_jobs text[];
   v_before jsonb;
   v_effects jsonb;
 BEGIN
@@ -85,8 +84,6 @@ BEGIN
     IF FOUND THEN
       RETURN jsonb_build_object('outcome', 'taken', 'schedule', v_taken);
     END IF;
-    v_new_jobs := ARRAY(SELECT jsonb_array_elements_text(v_names)
-      EXCEPT SELECT j.declaration ->> 'name' FROM "millrace"."jobs" j WHERE j.retired_at IS NULL);
     v_before := "millrace"."before_deploy"(v_ask.declarations);
     v_row.id := "millrace"."apply_declarations"(v_ask.app, v_ask.hash, v_ask.declarations, v_ask."cronTimes", least(v_ask.since, (
       SELECT min(t.at) - interval '15 minutes' FROM "millrace"."deployment_timers" t
@@ -105,9 +102,6 @@ BEGIN
         url = CASE WHEN v_is_new OR v_is_back OR v_ask.version IN ('', d.versions[1]) THEN coalesce(v_ask.url, d.url) ELSE d.url END,
         alone_since = CASE WHEN d.state = 'replaced' AND v_ask.mode = 'contest' THEN coalesce(d.alone_since, clock_timestamp()) END
     WHERE d.id = v_row.id;
-  IF v_new_jobs <> '{}' THEN
-    PERFORM "millrace"."expect_workers"(v_new_jobs, true);
-  END IF;
   -- for schedules, forwarders, and the processes of other deployments, which answer with note_deployment
   PERFORM pg_notify(btrim('"millrace"', '"') || '.wake', 't');
   RETURN jsonb_build_object('outcome', v_row.state, 'id', v_row.id, 'effects', v_effects);

@@ -56,9 +56,6 @@ BEGIN
             AND o.seen_at < v_now - v_own."runsForMs" * interval '1 ms')
         FOR UPDATE OF o SKIP LOCKED));
   END IF;
-  IF v_own.jobs <> '{}' THEN
-    PERFORM "millrace"."expect_workers"(v_own.jobs, true);
-  END IF;
   RETURN true;
 END
 $$;

@@ -22,24 +22,24 @@ interface Row extends UnattendedJob {
 /**
  * The jobs that no process or drain runs (O1). A drain with earlier declarations counts, because
  * an idle app has none after a deploy. Beside a started app, only drains of the last day count: it may have left its
- * serverless platform. Jobs that are paused, or that an earlier release may run, are left out.
+ * serverless platform. Paused jobs are left out.
  *
  * @param listed the workers, if the caller has them
  */
 export async function findUnattendedJobs(db: Db, listed?: readonly ListedWorker[]): Promise<FoundJob[]> {
   const { jobs, queues, deployments } = db.tables
-  const expecting = await runQuery<Row>(
+  const active = await runQuery<Row>(
     db,
     sql`select q.name, d.app, to_json(${qualified(db, 'declared_jobs')}(d.declarations))::text as jobs,
         ${isoText(sql`(now() - interval '24 hours')`)} as "dayAgo",
         q.id = any (array(
           select w.o_queue_id from ${qualified(db, 'waiting_queues')}(1, true) w where w.o_due_at <= clock_timestamp())) as "isDue"
       from ${jobs} j join ${queues} q on q.id = j.queue_id join ${deployments} d on d.id = j.deployment_id
-      where j.expects_worker and j.retired_at is null and not q.paused order by q.name`,
+      where j.retired_at is null and not q.paused order by q.name`,
   )
-  if (expecting.length === 0) return []
+  if (active.length === 0) return []
   const workers = listed ?? (await listWorkers(db))
-  return expecting.flatMap((job) => {
+  return active.flatMap((job) => {
     const { name, isDue, dayAgo } = job
     const ofApp = workers.filter(belongsToAppOf(job))
     const isAppStarted = ofApp.some(({ kind }) => kind === 'app')

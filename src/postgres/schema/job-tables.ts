@@ -68,8 +68,6 @@ export function jobTables(schema: PgSchema) {
     retiredAt: timestamptz('retired_at'),
     /** When its cron would have fired next, had the job not been retired. */
     cronAt: timestamptz('cron_at'),
-    /** False: an earlier release may run it, which has no row in `workers`. */
-    expectsWorker: boolean('expects_worker').notNull().default(false),
     /** Until when short drains start its runs in spite of `atMostOnce`: see `src/runtime/drains/once-backlogs.ts`. */
     needsHelpUntil: timestamptz('needs_help_until'),
   })

@@ -101,10 +101,6 @@ export function webhookTables(schema: PgSchema) {
       slowdownEndsAt: timestamptz('slowdown_ends_at'),
       /** Since when its slowdowns, and the pauses that its endpoint has asked for, have followed each other within a minute. */
       slowedSince: timestamptz('slowed_since'),
-      /** Unused, like the next two. The queries of 0.8.0 name them. */
-      isSlowedForBacklog: boolean('is_slowed_for_backlog'),
-      backlogResumesAt: timestamptz('backlog_resumes_at'),
-      futileRounds: integer('futile_rounds'),
       /** When the endpoint last took an event that it had refused with a 429, 502, 503 or 52x; null: it never has. */
       tookRefusedAt: timestamptz('took_refused_at'),
       /** While it is saturated: events up to here have lent their first try to a retry; null: no retry takes such tries. */

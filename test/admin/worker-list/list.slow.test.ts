@@ -276,15 +276,11 @@ describe('O1: doctor', () => {
     expect(await unattended()).toEqual(['bill'])
   })
 
-  it("doesn't miss the workers of a job from before the list, until one has had the job", async () => {
-    await declare(['bill'])
-    await asOwner('update millrace.jobs set expects_worker = false')
-    expect(await unattended()).toEqual([])
+  it('names the jobs of an app whose process has ended', async () => {
     const app = appOf(['bill', 'mail'])
-    await declare(['bill', 'mail'])
-    expect(await unattended()).toEqual(['mail'])
     await app.start()
     await expect.poll(list, patience).toHaveLength(1)
+    expect(await unattended()).toEqual([])
     await app.close()
     expect(await unattended()).toEqual(['bill', 'mail'])
   })

@@ -513,7 +513,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('present_workers')
     await call('worker_lock', 'drain')
     await call('declared_jobs', declarations)
-    await call('expect_workers', ['j'], false)
     await call('find_jobs', { ...app, timeouts: {} }, 1)
     await call('retire_jobs', 1)
     await call('retire_streams')

@@ -84,8 +84,11 @@ describe.for(drivenWays)('a pause, with %s', ([, way, tenant]) => {
       commit`)
     await platform.advance(endsAt + 10 * second - platform.now)
     expect(platform.endpoints.arrivals.filter(({ data }) => data === 1)).toEqual([])
-    const tables = readFileSync(new URL('../../../drizzle/tables.sql', import.meta.url), 'utf8')
-    await platform.sql(/^UPDATE "millrace"."routed_streams".*/m.exec(tables)![0])
+    const migration = readFileSync(
+      new URL('../../../drizzle/0086_endpoints_pauses_and_takeovers.sql', import.meta.url),
+      'utf8',
+    )
+    await platform.sql(/^UPDATE "millrace"."routed_streams".*/m.exec(migration)![0])
     const migratedAt = platform.now
     if (way.forwarders === undefined) await platform.cron()
     else platform.serve()
