@@ -1,5 +1,5 @@
 -- Calls continue_sequences before a session's first insert into a table that takes numbers, and mark_sequences when locks are
--- deleted. It is a trigger, so that it also covers the statements of older versions. send_messages does both for messages,
+-- deleted. It is a trigger, so that no statement can forget it. send_messages does both for messages,
 -- because it takes their ids before it inserts them.
 CREATE OR REPLACE FUNCTION "millrace"."guard_sequences"() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$

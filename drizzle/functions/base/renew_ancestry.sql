@@ -1,4 +1,4 @@
--- Keeps `ancestry` in step with the installation row. It is a trigger, so that it also covers `adopt` of older versions.
+-- Keeps `ancestry` in step with the installation row. It is a trigger, so that it covers every change of that row, also one by hand.
 --
 -- Adopting takes over all rows, wherever they came from. Removing the installation row only forgets what was created
 -- here, so a copy that gets a new one is still a copy.

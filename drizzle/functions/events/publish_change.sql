@@ -1,6 +1,6 @@
 -- Publishes the change of a row, and returns whether there was one. See describe_change for the arguments.
 --
--- The functions that earlier releases have written into users' schemas call this too, so it can never be dropped.
+-- record_change calls it. So do old trigger functions in users' schemas, until renew_watches can rewrite them.
 CREATE OR REPLACE FUNCTION "millrace"."publish_change"(
   p_stream text,
   p_name text,

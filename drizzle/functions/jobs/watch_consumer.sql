@@ -1,5 +1,5 @@
 -- Wakes a consumer that Millrace runs when somebody else moves it, and keeps it from being deleted: it would begin again at 0. A
--- trigger covers every way, also SQL and earlier releases.
+-- trigger covers every way, also SQL.
 CREATE OR REPLACE FUNCTION "millrace"."watch_consumer"() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,4 @@
--- What send_messages adds to the messages of a schedule: its tenant, and a dedupe key if its job skips overlaps (J8, J9). It
--- happens here, so that it also holds when a process of an earlier release fires the schedule.
+-- What send_messages adds to the messages of a schedule: its tenant, and a dedupe key if its job skips overlaps (J8, J9).
 CREATE OR REPLACE FUNCTION "millrace"."scheduled_options"(
   p_queue text,
   p_queue_id integer,

@@ -14,7 +14,7 @@ CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
-  -- as many as 0.8.0 shows of a history. Older ones go to `webhook_changes`
+  -- the changes that the webhook's own row lists. Older ones go to `webhook_changes`
   v_kept CONSTANT integer := 50;
   v_count CONSTANT integer := coalesce(cardinality(p_ids), 0);
   -- a role whose grants were written by hand may lack these

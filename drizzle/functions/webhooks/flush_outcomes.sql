@@ -70,7 +70,7 @@ BEGIN
   END IF;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
     SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_rows, p_flags, p_disable, p_log);
-    -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
+    -- The log says which events have used their last attempt. A dead letter that isn't in the log
     -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
     -- endpoint may have recovered.
     IF v_held.o_not_healthy IS NOT NULL THEN

@@ -2,8 +2,7 @@
 -- while a transaction locks its webhook. Its worker then has outcomes to save, and tries twice a second. Without the grace period,
 -- the first claim after the outage would take the webhook, and send those events again. A lost worker lets it pass.
 --
--- Claims call this before they take anything, so it also binds the workers of earlier releases. Returns the webhooks that are locked,
--- and so still have their grace period to come.
+-- Claims call this before they take anything. Returns the webhooks that are locked, and so still have their grace period to come.
 CREATE OR REPLACE FUNCTION "millrace"."grant_grace"(p_tokens uuid[]) RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) AS $$

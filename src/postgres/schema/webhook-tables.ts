@@ -173,9 +173,9 @@ export function webhookTables(schema: PgSchema) {
       index('webhooks_imported')
         .on(sql`pg_catalog.hashtextextended(${t.metadata} ->> 'importedFrom', ${t.streamId})`, t.tenant)
         .where(sql`pg_catalog.strpos(${t.metadata}::text, '"importedFrom"') > 0`),
-      // earlier releases would change the URL and keep the credentials
+      // so that no change of the URL sends the credentials to another origin
       check('webhooks_credentials_origin', sql`pg_catalog.starts_with(${t.url}, ${t.credentialsOrigin})`),
-      // earlier releases would store a secret URL unencrypted, or remove it together with `auth`
+      // so that no statement stores a secret URL unencrypted, or removes it together with `auth`
       check(
         'webhooks_secret_url',
         sql`(pg_catalog.right(${t.url}, 8) = '/#hidden') = (${t.sealedAuth} is not null and ${t.auth} is null)`,

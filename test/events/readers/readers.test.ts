@@ -177,7 +177,7 @@ describe('a loss', () => {
     expect(platform.endpoints.arrivals).toMatchObject([{ data: { reader: 'billing', problem: 'stalled' } }])
   })
 
-  it("U3: shows on a consumer's page until it has saved past it, also after an earlier release's retention", async () => {
+  it("U3: shows on a consumer's page until it has saved past it, also after a trim", async () => {
     const platform = await start({ forwarders: 1 })
     const offsets = await publish(platform, 5)
     const billing = platform.store.stream('orders').consumer('billing')

@@ -1,4 +1,4 @@
-// Giving up beside workers and transactions. Workers of earlier releases write through the same function.
+// Giving up beside workers and transactions.
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { giveUpDelivery } from '../../../src/webhooks/registry/give-up.ts'
 import { retryDelivery } from '../../../src/webhooks/registry/redrive.ts'
