@@ -1,4 +1,4 @@
--- The part of find_work for a drain that runs jobs. o_queues: those of its jobs that have messages. o_facts: see `JobFacts`
+-- The part of find_work_for_drain for a drain that runs jobs. o_queues: those of its jobs that have messages. o_facts: see `JobFacts`
 -- in src/runtime/drains/find-work.ts.
 CREATE OR REPLACE FUNCTION "millrace"."find_jobs"(p_deployment jsonb, p_count integer, OUT o_queues jsonb, OUT o_facts jsonb)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

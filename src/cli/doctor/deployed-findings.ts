@@ -134,7 +134,7 @@ function wakeFindings({ wakes }: Diagnosis): Finding[] {
 /** The most that a drain opens, on Cloudflare and on Node. */
 const connectionsPerDrain = 4
 
-/** Nothing else says why a backlog spreads over fewer drains than it may. See drizzle/functions/jobs/find_work.sql. */
+/** Nothing else says why a backlog spreads over fewer drains than it may. See drizzle/functions/jobs/find_work_for_drain.sql. */
 function connectionFindings({ connections }: Diagnosis): Finding[] {
   if (connections === undefined) return []
   const { allowed, maxDrains } = connections

@@ -12,7 +12,7 @@ import { readWebhooks, type ClaimedWebhook } from '../../webhooks/engine/claim/c
 import { pageId, type PagesById, type Source } from '../../webhooks/engine/claim/tenant-pages.ts'
 import type { DueChores } from './chores.ts'
 
-/** What a drain asks of drizzle/functions/jobs/find_work.sql. */
+/** What a drain asks of drizzle/functions/jobs/find_work_for_drain.sql. */
 export interface WorkRequest {
   environment: string | null
   keyIds: readonly string[]
@@ -193,14 +193,12 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     sql`select f.o_facts as facts, f.o_webhooks as webhooks, f.o_pages as pages,
         ${request.busy && request.deployment ? cancelledLeases(db) : sql`null`}::text as cancelled,
         ${versionsOf(db, request.webhookIds)}::text as versions, ${chores ?? sql`null`}::text as chores
-      from ${qualified(db, 'find_work')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
+      from ${qualified(db, 'find_work_for_drain')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
   )
   if (row === undefined || row.facts === null)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing: run `millrace migrate`')
   const facts = JSON.parse(row.facts) as Facts | Foreign
   if (!facts.ours) return facts
-  if (facts.timers === undefined)
-    throw new MillraceError('NOT_MIGRATED', 'a function is too old: run `millrace migrate`')
   check?.saw(facts.backendId)
   // a pooler keeps its connections open, and more drains don't make it open more than it may
   const wasMisjudged = check?.isPooled === true && facts.maxDrains < request.maxDrains

@@ -163,5 +163,5 @@ it("a started app runs no drain for a platform's cron, but looks for work", asyn
   await apps.create().store.queue('by-cron').send({ data: null })
   await cron(10_000)
   await expect.poll(() => runs).toBe(2)
-  expect(statements.filter((text) => text.includes('find_work'))).toEqual([])
+  expect(statements.filter((text) => text.includes('find_work_for_drain'))).toEqual([])
 })

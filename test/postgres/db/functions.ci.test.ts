@@ -555,7 +555,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ],
     ])
       called.add(inner)
-    await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
+    await call('find_work_for_drain', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
     await call('stalled_webhooks', 'infinity', 1)
     await call('overdue_webhooks', 'infinity', 1)
     await call('stalled_among', '{}', 'infinity')

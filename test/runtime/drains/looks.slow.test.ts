@@ -203,8 +203,3 @@ it('N6: a look finds the first target, run, schedule and erasure, which have com
     erases: true,
   })
 })
-
-it('a look asks for the migration if the function is that of an earlier release', async () => {
-  await prepend('find_work', `o_facts := '{"ours": true}'; return`)
-  await expect(look()).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
-})

@@ -266,7 +266,7 @@ describe('with real drains', () => {
     await platform.publish(numbered(150, (n) => ({ tenant: `c${n % 5}` })))
     await platform.untilArrived(1)
     await platform.advance(1_500)
-    expect(platform.statements.filter((text) => text.includes('find_work'))).toHaveLength(1)
+    expect(platform.statements.filter((text) => text.includes('find_work_for_drain'))).toHaveLength(1)
     const pausedAt = platform.now
     await platform.time.finish(platform.quietStore.webhooks.pause(ids[0]!))
     await platform.advance(2_000)

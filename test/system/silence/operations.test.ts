@@ -26,7 +26,7 @@ const excused: Record<string, string> = {
   release_early_runs: 'cancel_runs for the early runs of a job that has lost its name',
   take_over_triggers: 'release_early_runs for the other names of a job',
   declare_triggers: 'release_early_runs, which cancels nothing there',
-  find_work: 'route_to_triggers in a drain',
+  find_work_for_drain: 'route_to_triggers in a drain',
   declare_job: 'declare_queue for a job',
   apply_declarations: 'declare_job for each job',
   declare_app: 'apply_declarations for a new deployment',

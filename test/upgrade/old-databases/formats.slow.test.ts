@@ -358,6 +358,17 @@ it("refuses the work of a role that gets an earlier release's grants after the m
   expect(await missingGrants(app.db)).toContain('SELECT on table saved_deliveries')
 })
 
+it("a drain that is deployed before `migrate` asks for it, and takes nothing from the last release's workers", async () => {
+  const receiver = await startReceiver()
+  onTestFinished(receiver.close)
+  const { db } = await createPlace()
+  await restore(db, 12, receiver.url)
+  const leases = () => select(db, 'select lease_version from millrace.webhooks order by id')
+  const before = await leases()
+  await expect(drainOnce(db)).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
+  expect([await leases(), receiver.requests]).toEqual([before, []])
+})
+
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
   const { db, addRole } = await createPlace()
   await restore(db, 10)

@@ -228,7 +228,7 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
       expect(Math.abs(platform.now - changedAt - dueMs)).toBeLessThan(2 * second)
       const claims = platform.statements
         .slice(statements)
-        .filter((text) => /claim_webhooks|find_work/.test(text))
+        .filter((text) => /claim_webhooks|find_work_for_drain/.test(text))
       expect(claims.length).toBeLessThan(10)
     },
   )

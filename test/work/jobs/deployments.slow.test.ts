@@ -316,7 +316,7 @@ it('a cold start adds one statement', async () => {
   await platform.cron()
   expect(platform.statements).toEqual([
     expect.stringContaining('declare_app'),
-    expect.stringContaining('find_work'),
+    expect.stringContaining('find_work_for_drain'),
   ])
 })
 

@@ -46,7 +46,9 @@ describe.each(ways)('in %s', (_name, way) => {
     await platform.advance(5_000)
     const sent = platform.statements.length
     await platform.advance(30_000)
-    expect(platform.statements.slice(sent).filter((text) => /offer_events|find_work/.test(text))).toEqual([])
+    expect(
+      platform.statements.slice(sent).filter((text) => /offer_events|find_work_for_drain/.test(text)),
+    ).toEqual([])
   })
 
   it('J6: if runOptions throws, hangs or returns nonsense, only that run fails, and a retry asks again', async () => {

@@ -246,7 +246,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     deployment: requestOf(deployment),
   })
   const found = await step('find work', (on) =>
-    runQuery(on, sql`select * from millrace.find_work(${request}::json)`),
+    runQuery(on, sql`select * from millrace.find_work_for_drain(${request}::json)`),
   )
   expect(found).toMatchObject([{ o_webhooks: expect.stringContaining('wh_zulu') }])
   version++

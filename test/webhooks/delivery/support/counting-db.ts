@@ -52,7 +52,7 @@ export function countStatements(db: Db): CountingDb {
 
 /** What a statement of the engine is for. */
 export function kindOf(text: string): 'claim' | 'read' | 'flush' | 'load' | 'other' {
-  if (/claim_webhooks|find_work/.test(text)) return 'claim'
+  if (/claim_webhooks|find_work_for_drain/.test(text)) return 'claim'
   if (/read_(tenant_)?events|tenant_pages/.test(text)) return 'read'
   if (text.includes('flush_outcomes')) return 'flush'
   return text.includes('due_in_ms') ? 'load' : 'other'

@@ -10,7 +10,7 @@
 --
 -- A drain with `leavesRequests` may not send (W6), and asks with a limit of 0. It only learns who has to take the webhooks and
 -- targets. If they counted as its work, it would come back for them again and again.
-CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
+CREATE OR REPLACE FUNCTION "millrace"."find_work_for_drain"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
