@@ -13,7 +13,7 @@ const upwardCalls = {
   bury_messages: ['bury_runs'],
   cancel_messages: ['cancel_runs'],
   cancel_replaced: ['cancel_runs'],
-  lease_messages: ['drop_late'],
+  claim_messages: ['drop_late'],
   redrive_dead_letters: ['failed_callers', 'lock_callers', 'reopen_runs', 'resume_callers'],
   release_due: ['note_crashes'],
   replace_messages: ['remove_runs'],

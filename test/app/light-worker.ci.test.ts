@@ -16,7 +16,7 @@ it("an app with twenty jobs doesn't open a connection for each of them, or for e
   const [connects, queries] = [vi.spyOn(pg.Client.prototype, 'connect'), vi.spyOn(pg.Pool.prototype, 'query')]
   onTestFinished(() => [timers, connects, queries].forEach((spy) => spy.mockRestore()))
   const claims = (): number =>
-    queries.mock.calls.filter(([query]) => JSON.stringify(query).includes('lease_messages')).length
+    queries.mock.calls.filter(([query]) => JSON.stringify(query).includes('claim_messages')).length
   const app = apps.create({ name: 'twenty' })
   for (let n = 0; n < 20; n++) app.job(`job-${n}`, {}, () => {})
   await app.start()

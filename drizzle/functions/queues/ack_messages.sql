@@ -60,7 +60,7 @@ BEGIN
   IF v_keys IS NOT NULL THEN
     PERFORM "millrace"."release_keys"(v_queue_id, v_keys);
   END IF;
-  -- others may be waiting for these places of the queue's concurrency; ack_and_lease decides after its claim
+  -- others may be waiting for these places of the queue's concurrency; ack_and_claim decides after its claim
   IF v_counted AND current_setting('millrace.claims_next', true) IS DISTINCT FROM 'on'
     AND "millrace"."ready_messages"(v_queue_id, NULL, 1) <> '{}' THEN
     PERFORM "millrace"."wake_queue"(v_queue_id);

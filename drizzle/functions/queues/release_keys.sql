@@ -13,7 +13,7 @@ BEGIN
   PERFORM "millrace"."unblock_heads"(p_queue_id, p_keys);
   PERFORM "millrace"."wake_line"(j.limit_id, k.key) FROM "millrace"."job_limits" j CROSS JOIN (SELECT DISTINCT unnest(p_keys) AS key) k
     WHERE j.queue_id = p_queue_id AND j.option = 'keyConcurrency';
-  -- ack_and_lease decides after its claim whether anything is left for others
+  -- ack_and_claim decides after its claim whether anything is left for others
   IF current_setting('millrace.claims_next', true) = 'on' THEN
     RETURN;
   END IF;

@@ -1,5 +1,5 @@
 -- Like ack_messages for a job, with the result and the duration of each run. p_claims_next: the same statement goes on to
--- call ack_and_lease, which decides whom to wake.
+-- call ack_and_claim, which decides whom to wake.
 CREATE OR REPLACE FUNCTION "millrace"."ack_runs"(
   p_queue text,
   p_ids bigint[],

@@ -1,6 +1,6 @@
--- The step of flush_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
+-- The step of write_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
 -- rule, so this corrects what they report: the log says `dead`, and the failure neither disables the webhook nor makes it count as
--- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of flush_outcomes.
+-- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of write_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
   p_held_ids text[], p_rows json, INOUT p_flags jsonb, INOUT p_disable json, INOUT p_log json, OUT o_counted json)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

@@ -1,5 +1,5 @@
--- The step of flush_outcomes for webhooks on which recover_deliveries was called (W22). p_held_ids are locked, and their deliveries are
--- written. The other arguments are those of flush_outcomes.
+-- The step of write_outcomes for webhooks on which recover_deliveries was called (W22). p_held_ids are locked, and their deliveries are
+-- written. The other arguments are those of write_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

@@ -2,7 +2,7 @@
 -- passed it when the caller looked. Returns false if there is nothing to give up; null if there is no such webhook.
 --
 -- The lease stays, so that its worker can still save its other outcomes. It notices the version, which grows by p_step, and
--- write_deliveries keeps it from reviving the delivery until then. Like a seek, this publishes no `webhook.exhausted`.
+-- write_troubled_deliveries keeps it from reviving the delivery until then. Like a seek, this publishes no `webhook.exhausted`.
 CREATE OR REPLACE FUNCTION "millrace"."give_up_delivery"(p_id text, p_offset bigint, p_waits boolean, p_step integer)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

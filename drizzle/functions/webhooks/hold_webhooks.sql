@@ -1,4 +1,4 @@
--- The first step of flush_outcomes: locks the webhooks whose lease is still valid, which the token proves. It waits
+-- The first step of write_outcomes: locks the webhooks whose lease is still valid, which the token proves. It waits
 -- for no row lock, so a transaction that locks one webhook doesn't delay the others: o_busy has those that someone
 -- else is changing right now. Later statements in the same call have a newer snapshot than the locks. The state is
 -- only returned for webhooks that aren't both active and healthy, because arrays cost time by their length.

@@ -1,8 +1,8 @@
--- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
+-- The step of write_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
 -- and earlier after a recovery or for events that wait (W18). p_held_ids are locked, and their deliveries are written. The other
--- arguments are those of flush_outcomes.
+-- arguments are those of write_outcomes.
 --
--- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
+-- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_troubled_deliveries moves it back if
 -- the try fails.
 CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_succeeded boolean[], p_flags jsonb, p_rows json, p_log json)
 RETURNS void

@@ -1,5 +1,5 @@
--- The usual step of flush_outcomes: gives back the healthy webhooks whose events have all succeeded, with one look-up for each.
--- Returns their ids. It leaves those that are locked, changed or lost to hold_webhooks. The arguments are those of flush_outcomes.
+-- The usual step of write_outcomes: gives back the healthy webhooks whose events have all succeeded, with one look-up for each.
+-- Returns their ids. It leaves those that are locked, changed or lost to hold_webhooks. The arguments are those of write_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."release_webhooks"(p_ids text[], p_tokens uuid[], p_offsets bigint[], p_versions bigint[])
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

@@ -1,5 +1,5 @@
--- The step of flush_outcomes that finds the `webhook.failing` events: one for each outage, with the first failure after 30 minutes
--- without a success. p_not_healthy are locked, and already written. p_log is that of flush_outcomes.
+-- The step of write_outcomes that finds the `webhook.failing` events: one for each outage, with the first failure after 30 minutes
+-- without a success. p_not_healthy are locked, and already written. p_log is that of write_outcomes.
 --
 -- A webhook stays reported until it has recovered. A lone success between two failures of one flush publishes no
 -- `webhook.recovered`, so it doesn't end the outage here either. But one that was disabled gets a new deadline when it is resumed,

@@ -1,5 +1,5 @@
--- Returns p_promote for write_deliveries, with all units in p_rows whose webhook was changed after the claim: their head may have
--- been given up (W14), and the worker doesn't know that yet. The arguments are those of flush_outcomes.
+-- Returns p_promote for write_troubled_deliveries, with all units in p_rows whose webhook was changed after the claim: their head may have
+-- been given up (W14), and the worker doesn't know that yet. The arguments are those of write_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."units_to_promote"(p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json, p_promote json)
 RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp

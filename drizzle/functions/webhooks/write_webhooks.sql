@@ -1,7 +1,7 @@
 -- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
 -- kept.
 --
--- For each of p_ids, the parallel arrays say whether to release or renew its lease, and whether any attempt has succeeded. flush_outcomes
+-- For each of p_ids, the parallel arrays say whether to release or renew its lease, and whether any attempt has succeeded. write_outcomes
 -- explains p_flags. In p_exhausted, an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by id,
 -- and p_settled what is done beyond the offset.
 --

@@ -1,6 +1,5 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts'
-import { asWorker } from '../../postgres/db/as-worker.ts'
 import { toDate, toNumber, toNumberOrNull } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
 import { timedStatement, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
@@ -172,8 +171,8 @@ function startsOf(rows: readonly ClaimRow[]): number[] {
 
 const columns = `o_id, o_lease, o_attempt, o_max_attempts, o_lease_ms, o_priority, o_type, o_key,
   o_data, o_headers, o_sent_at, o_last_error, o_next_ms, o_suspect`
-const parameters = `${asWorker('$1::text', 9)}, $2::integer, $3::text::text[], $4::integer, $5::text, $6::integer,
-  $7::integer, $8::boolean`
+const parameters = `$1::text, $2::integer, $3::text::text[], $4::integer, $5::text, $6::integer,
+  $7::integer, $8::boolean, $9::text`
 
 /**
  * Idle workers aren't told of a claim that follows an acknowledgement, and look again when the old lease would have ended.
@@ -184,17 +183,17 @@ function wakeIfShorter(named: (name: string) => string): string {
 }
 
 const claimStatement = fixedStatement(
-  (named) => `select ${columns} from ${named('lease_messages')}(${parameters})`,
+  (named) => `select ${columns} from ${named('claim_messages')}(${parameters})`,
 )
 const ackStatement = timedStatement(
-  (named) => `select ${columns}, o_held, ${wakeIfShorter(named)} from ${named('ack_and_lease')}(${parameters},
+  (named) => `select ${columns}, o_held, ${wakeIfShorter(named)} from ${named('ack_and_claim')}(${parameters},
     $10::text::bigint[], $11::text::text[]::uuid[], $12::text::text[])`,
 )
 /** The claim gets an empty part of the acknowledgement's result, so that it runs after it. */
 const ackRunsStatement = timedStatement(
   (named) => `select ${columns}, a.held as o_held, ${wakeIfShorter(named)}
     from ${named('ack_runs')}($1::text, $10::text::bigint[], $11::text::text[]::uuid[], ${resultParameters(14)}, true) a (held),
-      ${named('ack_and_lease')}(${parameters}, a.held[1:0], '{}'::uuid[], $12::text::text[])`,
+      ${named('ack_and_claim')}(${parameters}, a.held[1:0], '{}'::uuid[], $12::text::text[])`,
 )
 const startStatement = fixedStatement(
   (named) => `select ${named('start_message')}($1::bigint, $2::uuid) as starts`,

@@ -119,7 +119,7 @@ async function expectEachWriteIsDone(setup: Setup, condition: Condition): Promis
     proxy?.statements.some((text) => names.test(text)) ?? false
   expect(hasSent(worker, /"find_work_for_drain"/), 'a drain has run').toBe(setup.by === 'drains')
   expect(
-    hasSent(web, /"(find_work_for_drain|claim_webhooks\w*|lease_messages\w*|route_to_triggers)"/),
+    hasSent(web, /"(find_work_for_drain|claim_webhooks\w*|claim_messages\w*|route_to_triggers)"/),
     'the web part has taken work',
   ).toBe(false)
   expect(receiver.requests).toHaveLength(ways.length)

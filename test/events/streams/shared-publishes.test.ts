@@ -178,7 +178,7 @@ describe('publishes that are under way at once', () => {
     await sendMessages(overHttp, 'http', [{ dataText: '1' }, { dataText: '2' }])
     const claim = createSharedClaim(overHttp, 'http')
     const claimed = await Promise.all([claim(), claim(), claim()])
-    expect(calls('lease_messages')).toBe(3)
+    expect(calls('claim_messages')).toBe(3)
     const ack = createSharedAck(overHttp, 'http')
     const messages = claimed.flatMap((one) => one.messages)
     expect(await Promise.all(messages.map((message) => ack([message])))).toEqual([[true], [true]])

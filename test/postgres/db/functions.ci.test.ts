@@ -259,7 +259,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ['ack_messages'],
     ] as const) {
       const [claimed] = await call<{ o_id: string; o_lease: string }>(
-        'lease_messages',
+        'claim_messages',
         'q',
         1,
         null,
@@ -268,6 +268,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
         0,
         null,
         null,
+        'worker',
       )
       const of = settle === 'bury_messages' ? id : 'q'
       expect(await call(settle, of, [claimed?.o_id], [claimed?.o_lease], ...more)).toHaveLength(1)
@@ -279,8 +280,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       [id],
     )
     await call('limit_claim', id, 1, 0, null)
-    await call('lease_messages', 'q', 1, null, null, null, 0, null, true)
-    await call('ack_and_lease', 'q', 1, null, null, null, 0, null, true, [], [], ['k'])
+    await call('claim_messages', 'q', 1, null, null, null, 0, null, true, null)
+    await call('ack_and_claim', 'q', 1, null, null, null, 0, null, true, null, [], [], ['k'])
     await call('start_message', 1, null)
     await call('next_starts', null, 'now', 1, 0, 1)
     await call('pace_keys', id, [], '1 s')
@@ -568,7 +569,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('review_leases', [token], ['w'])
     await call('grant_grace', [token])
     await call('end_leases', [token], [1])
-    await call('write_deliveries', ['w'], rows, promote, log)
+    await call('write_troubled_deliveries', ['w'], rows, promote, log, null)
     for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
     for (const skips of [false, true]) await call('seek_deliveries', 'none', 0, skips)
     await call('units_to_promote', ['w'], { w: ['troubled'] }, [-1], rows, promote)
@@ -623,12 +624,12 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       1000,
     )
     const outcomes = [...ends, rows, promote, log, [1], ['[[2,200,1,0]]']]
-    await call('flush_outcomes', ['w'], [token], [2], ...leases, [0], flags, ...outcomes, 1000)
+    await call('write_outcomes', ['w'], [token], [2], ...leases, [0], flags, ...outcomes, 1000, null)
     for (const name of ['is_active', 'is_stopped', 'takes_events']) await call(name, null)
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
     await call('can_decrypt', 'w', null, null, ['k'])
-    await call('log_successes', ['w'], [1000], ['[]'], [])
+    await call('write_successes', ['w'], [1000], ['[]'], [], null)
     await call('keep_requests', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
 
     await call('append', 's', ...event, null, null, ['x'])

@@ -101,10 +101,10 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
     ['argument', ['p_lease_ms integer,', 'p_lease_ms integer, p_more text,']],
     ['column of the result', ['o_key text,', 'o_key text, o_more text,']],
   ])('refuses one more %s: it needs a new function', async (_, change) => {
-    sources.edit('lease_messages', change)
+    sources.edit('claim_messages', change)
     const refused = {
       code: 1,
-      out: expect.stringContaining('/lease_messages.sql: its arguments or its result'),
+      out: expect.stringContaining('/claim_messages.sql: its arguments or its result'),
     }
     expect(await sources.generate()).toMatchObject(refused)
   })

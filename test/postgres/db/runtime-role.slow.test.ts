@@ -218,12 +218,12 @@ describe('a role with less', () => {
     const store = createMillrace({ db: createNodePostgresDb({ url: role.url }) })
     try {
       await runQuery(owner, sql`drop table ${owner.tables.offsets}`)
-      await runQuery(owner, sql`drop function ${qualified(owner, 'lease_messages')}`)
+      await runQuery(owner, sql`drop function ${qualified(owner, 'claim_messages')}`)
       const files = await readMigrationFiles()
       await expect(assertMigrated(store.db, files)).rejects.toMatchObject({
         code: 'NOT_MIGRATED',
-        message: expect.stringContaining('lacks the table offsets, the function lease_messages') as string,
-        details: { lacking: ['table offsets', 'function lease_messages'] },
+        message: expect.stringContaining('lacks the table offsets, the function claim_messages') as string,
+        details: { lacking: ['table offsets', 'function claim_messages'] },
       })
       await expect(store.stream('s').consumer('c').offset()).rejects.toMatchObject({
         code: 'NOT_MIGRATED',
@@ -231,7 +231,7 @@ describe('a role with less', () => {
       })
       await expect(store.queue('q').claim()).rejects.toMatchObject({
         code: 'NOT_MIGRATED',
-        message: expect.stringMatching(/^a function is missing: .*millrace\.lease_messages/) as string,
+        message: expect.stringMatching(/^a function is missing: .*millrace\.claim_messages/) as string,
       })
     } finally {
       await store.close()

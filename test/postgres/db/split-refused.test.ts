@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { splitRefused } from '../../../src/postgres/db/split-refused.ts'
 import { translateError } from '../../../src/postgres/db/translate-error.ts'
 
-const where = 'PL/pgSQL function millrace.flush_outcomes'
+const where = 'PL/pgSQL function millrace.write_outcomes'
 
 async function split(errorOf: (items: number[]) => object | false) {
   const statements: number[][] = []

@@ -30,7 +30,7 @@ function open(url = database.url): Millrace {
 }
 
 const send = `select millrace.send_message('mail', '1')`
-const logSuccess = `select millrace.log_successes(array[id], '{1}', '{[]}', '{}') from millrace.webhooks`
+const logSuccess = `select millrace.write_successes(array[id], '{1}', '{[]}', '{}', null) from millrace.webhooks`
 
 it('D1: every sequence jumps, and every table that takes numbers by itself checks for that first', async () => {
   const unprotected = await asOwner(

@@ -270,7 +270,7 @@ const capped: Record<string, (amount: number) => Promise<number>> = {
     for (let logged = 0; logged < n; logged += 100)
       await runQuery(
         db,
-        sql`select ${qualified(db, 'log_successes')}(array[${id}::text], '{100}', '{[]}', '{}')`,
+        sql`select ${qualified(db, 'write_successes')}(array[${id}::text], '{100}', '{[]}', '{}', null)`,
       )
     return (
       100 *

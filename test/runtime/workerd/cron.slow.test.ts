@@ -143,7 +143,7 @@ it('Q1: a function at the edge claims, works and settles in two round trips', as
   if (atServer !== undefined)
     expect(atServer.map(({ query, calls }) => [/(\w+)"?\(/.exec(query)?.[1], calls]).toSorted()).toEqual([
       ['ack_messages', 1],
-      ['lease_messages', 1],
+      ['claim_messages', 1],
     ])
   expect(await getQueueStats(edge.db, 'work')).toMatchObject({ ready: 0, leased: 0 })
 })

@@ -50,7 +50,7 @@ function tellingOfClaims(real: Db): Db {
   const { drizzle } = real
   async function execute(statement: SQL): Promise<unknown> {
     const answer = await drizzle.execute(statement)
-    if (new PgDialect().sqlToQuery(statement).sql.includes('lease_messages')) whenClaimed()
+    if (new PgDialect().sqlToQuery(statement).sql.includes('claim_messages')) whenClaimed()
     return answer
   }
   const telling = new Proxy(drizzle, {

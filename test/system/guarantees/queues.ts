@@ -33,7 +33,7 @@ export function testQueues(start: () => Promise<DrivenPlatform>): void {
     const platform = await start()
     const jobs = await platform.target('jobs', 2_000)
     platform.fault = (statement, process) => {
-      if (!statement.includes('lease_messages')) return
+      if (!statement.includes('claim_messages')) return
       process.freeze(35_000)
       platform.fault = () => undefined
     }

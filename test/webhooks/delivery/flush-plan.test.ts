@@ -8,11 +8,11 @@ const token = '0190b3c4-0000-7000-8000-000000000001'
 const lease = `update millrace.webhooks set lease_token = $1, lease_until = now() + interval '1 minute'`
 
 /** As a busy webhook is flushed: it gets on, one key falls in trouble, one gets out of it. */
-const flush = `select o_news from millrace.flush_outcomes(
+const flush = `select o_news from millrace.write_outcomes(
   array[$1::text], array[$2::uuid], array[$3::bigint], '{f}', '{t}', '{t}', '{0}', jsonb_build_object($1::text, array['troubled']), null, null,
   json_build_array(json_build_object('id', $1::text, 'offset', $3::bigint, 'unit', 'a', 'state', 'retrying',
     'attempts', 1, 'delay', 5000, 'status', 500, 'error', 'answered 500', 'answer', '')),
-  json_build_array(json_build_object('id', $1::text, 'unit', 'b')), null, '{1}', '{"[[1,200,5,0]]"}', 30000)`
+  json_build_array(json_build_object('id', $1::text, 'unit', 'b')), null, '{1}', '{"[[1,200,5,0]]"}', 30000, null)`
 
 describe('a flush', () => {
   let world: World
@@ -52,7 +52,7 @@ describe('a flush', () => {
     const write = `select cardinality(d.o_keys) as dead from (
         select array_agg('wh_' || i) as ids, json_agg(json_build_object('id', 'wh_' || i, 'offset', 1, 'attempts', 1, 'delay', 5000,
           'state', case when i % 2 = 0 then 'dead' else 'retrying' end)) as rows
-        from generate_series(1, $1::integer) i) f, millrace.write_deliveries(f.ids, f.rows, null, null) d`
+        from generate_series(1, $1::integer) i) f, millrace.write_troubled_deliveries(f.ids, f.rows, null, null, null) d`
     const client = new pg.Client(world.url)
     await client.connect()
     try {
@@ -88,7 +88,7 @@ describe('a flush', () => {
     )
     const renewAll = `select f.o_lost from (
         select array_agg(id) as ids, array_agg(lease_token) as tokens, array_agg(0::bigint) as zeros, array_agg(false) as noes, array_agg(true) as ayes
-        from millrace.webhooks) w, millrace.flush_outcomes(w.ids, w.tokens, w.zeros, w.noes, w.ayes, w.ayes, w.zeros, null, null, null, $1, null, null, null, null, 30000) f`
+        from millrace.webhooks) w, millrace.write_outcomes(w.ids, w.tokens, w.zeros, w.noes, w.ayes, w.ayes, w.zeros, null, null, null, $1, null, null, null, null, 30000, null) f`
     const failure = JSON.stringify([{ id, offset: 1, state: 'retrying', attempts: 1, delay: 5000 }])
     const client = new pg.Client(world.url)
     await client.connect()
@@ -108,7 +108,7 @@ describe('a flush', () => {
 
   it('deletes old successes by index, though its session planned that while there were none', async () => {
     const { id } = await world.webhook({})
-    const log = `select millrace.log_successes(array[$1::text], '{1000}', '{"[]"}', '{}')`
+    const log = `select millrace.write_successes(array[$1::text], '{1000}', '{"[]"}', '{}', null)`
     const client = new pg.Client(world.url)
     await client.connect()
     try {

@@ -29,7 +29,7 @@ async function arrange(before: Rows) {
       .split(' ')
       .map((state, n) => ({ id, offset: offsets[n], unit: 'k', state, attempts: 1, delay: 3_600_000 }))
     await world.sql(
-      `select millrace.flush_outcomes($1, $2, '{0}', '{f}', '{f}', '{f}', '{0}', $4, null, null, $3, null, null, null, null, 30000)`,
+      `select millrace.write_outcomes($1, $2, '{0}', '{f}', '{f}', '{f}', '{0}', $4, null, null, $3, null, null, null, null, 30000, null)`,
       [
         [id],
         [token],

@@ -202,9 +202,9 @@ describe('the log of a webhook', () => {
     const log = (id: string, from: number, count: number) =>
       runQuery(
         world.db,
-        sql`select millrace.log_successes(array[${id}], array[${count}::integer], array[(
+        sql`select millrace.write_successes(array[${id}], array[${count}::integer], array[(
           select json_agg(json_build_array(n, 200, 1, 0))::text
-          from generate_series(${from}::integer, ${from + count - 1}::integer) n)], '{}')`,
+          from generate_series(${from}::integer, ${from + count - 1}::integer) n)], '{}', null)`,
       )
     await log(calm.id, 1, 100)
     for (let from = 1; from < 5_000; from += 400) await log(busy.id, from, 400)

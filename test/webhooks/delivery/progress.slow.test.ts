@@ -195,7 +195,7 @@ describe('the progress of a webhook', () => {
           skips: new Set(Array.from({ length: 500 }, (_, n) => n).filter((n) => !isLeft(n))),
         })
         let lane = claim()
-        /** As flush_outcomes does. Returns whether the lease is released. */
+        /** As write_outcomes does. Returns whether the lease is released. */
         const flush = (release: boolean): boolean => {
           const { progress, outbox, version } = lane
           const outcomes = outbox.take(progress, { saturated: false, renew: true, release })!

@@ -153,7 +153,7 @@ describe.each(ways)('in %s', (_name, way) => {
     await deploy(both(limit, 10))
     const before = platform.statements.length
     await platform.advance(10 * second)
-    expect(platform.statements.slice(before).filter((text) => text.includes('lease_messages'))).toEqual([])
+    expect(platform.statements.slice(before).filter((text) => text.includes('claim_messages'))).toEqual([])
     await platform.advance(2 * hour)
     expect(names()).toEqual(['a1', 'a2', 'a-urgent'])
   })

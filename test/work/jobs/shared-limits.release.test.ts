@@ -131,7 +131,7 @@ describe.each(ways)('in %s', (_name, way) => {
       await platform.advance(200_000)
       const { length } = platform.statements
       await platform.advance(600_000)
-      expect(platform.statements.slice(length).filter((text) => /lease_messages/.test(text))).toEqual([])
+      expect(platform.statements.slice(length).filter((text) => /claim_messages/.test(text))).toEqual([])
       expect(
         await platform.sql(`select * from millrace.stalled_queues(now() - interval '1 minute', 10)`),
       ).toEqual([])

@@ -52,7 +52,7 @@ async function untilClaimWaits(): Promise<void> {
   await vi.waitFor(async () => {
     const { rows } = await server.pool.query(
       `select 1 from pg_catalog.pg_stat_activity
-        where datname = current_database() and wait_event_type = 'Lock' and query like '%lease_messages%'`,
+        where datname = current_database() and wait_event_type = 'Lock' and query like '%claim_messages%'`,
     )
     expect(rows).toHaveLength(1)
   }, patience)
@@ -135,9 +135,9 @@ describe('the life of a bus transport', () => {
       pollMaxMs: 50,
     })
     await openBus({ transport, configure: (bus) => bus.withConcurrency(20) })
-    await spied.waitForCalls('lease_messages', 2)
+    await spied.waitForCalls('claim_messages', 2)
     const begun = Date.now()
-    await spied.waitForCalls('lease_messages', 12)
+    await spied.waitForCalls('claim_messages', 12)
     // ten polls, each 40 to 50 ms after the last
     expect(Date.now() - begun).toBeGreaterThan(300)
   })

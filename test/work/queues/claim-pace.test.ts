@@ -44,7 +44,7 @@ function work(
   const ended = runWorker({ db: spied.db, queue, handler, options, stopping }, waker)
   const stop = (): Promise<void> => (stopping.abort(), ended)
   onTestFinished(stop)
-  const claimed = (count: number): Promise<void> => spied.waitForCalls('lease_messages', count)
+  const claimed = (count: number): Promise<void> => spied.waitForCalls('claim_messages', count)
   return { clock, waker, handled, stop, claimed, arrivals }
 }
 

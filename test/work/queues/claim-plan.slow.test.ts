@@ -35,7 +35,7 @@ async function touchedBy(queue: string, limit: number): Promise<RowsTouched> {
   try {
     return await rowsTouched(client, ['messages'], async () => {
       const { rows } = await client.query<{ o_id: string; o_lease: string }>(
-        'select o_id, o_lease from millrace.lease_messages($1, $2, null, null, null, 0, null, null) where o_id is not null',
+        'select o_id, o_lease from millrace.claim_messages($1, $2, null, null, null, 0, null, null, null) where o_id is not null',
         [queue, limit],
       )
       expect(rows).toHaveLength(limit)
@@ -100,7 +100,7 @@ describe('a claim', () => {
       try {
         const touched = await rowsTouched(client, ['messages'], async () => {
           const { rows } = await client.query(
-            'select o_id from millrace.lease_messages($1, 2, $2, null, null, 0, null, null) where o_id is not null',
+            'select o_id from millrace.claim_messages($1, 2, $2, null, null, 0, null, null, null) where o_id is not null',
             ['typed', types],
           )
           found = rows.length

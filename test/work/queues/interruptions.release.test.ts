@@ -347,7 +347,7 @@ it('an acknowledgement that also claims still waits for the disk, and wakes othe
   await client.query('listen "millrace.wake"; set synchronous_commit = on')
   const { rows } = await client.query(
     `select distinct current_setting('synchronous_commit') as durability from millrace.messages m,
-      millrace.ack_and_lease($1, 1, '{other}', null, null, 0, null, true, array[m.id], array[m.lease_token], '{k}')
+      millrace.ack_and_claim($1, 1, '{other}', null, null, 0, null, true, null, array[m.id], array[m.lease_token], '{k}')
       where m.id = $2`,
     [crew.queue, crew.started[0]!.id],
   )

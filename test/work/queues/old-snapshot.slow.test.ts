@@ -114,7 +114,9 @@ describe('while another session holds an old snapshot', () => {
     const other = await open.pool.connect()
     onTestFinished(() => other.release(true))
     await other.query('begin')
-    await other.query('select millrace.lease_messages($1, 2, null, null, null, 0, null, null)', [queue.name])
+    await other.query('select millrace.claim_messages($1, 2, null, null, null, 0, null, null, null)', [
+      queue.name,
+    ])
     expect(await take(queue, 1)).toMatchObject([{ data: 3 }])
     await moveFront(queue)
     await other.query('rollback')

@@ -106,7 +106,7 @@ describe('a connection that dies', () => {
     // not `once`: the server's last message and the end of the socket are an error each
     const lost = new Promise((resolve) => client.on('error', resolve))
     const { rows } = await client.query<{ pid: number; o_id: string }>(
-      `select pg_backend_pid() as pid, o_id from millrace.lease_messages('crash', 1, null, null, null, 0, null, null)`,
+      `select pg_backend_pid() as pid, o_id from millrace.claim_messages('crash', 1, null, null, null, 0, null, null, null)`,
     )
     await client.query('begin')
     await client.query(`select millrace.ack_messages('crash', array[$1::bigint], array[null::uuid])`, [

@@ -67,7 +67,7 @@ function createBusyQueue(clock: DrivenClock, random: Random, rate: number) {
         clock.setTimeout(
           () => {
             waiting.push(async () => {
-              const isClaim = sql.includes('lease_messages')
+              const isClaim = sql.includes('claim_messages')
               const rows = isClaim
                 ? await claim(Number(params[1]), Number(params[5]))
                 : [{ id: 1, held: '{0}' }]

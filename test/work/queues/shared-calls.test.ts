@@ -24,7 +24,7 @@ describe('claims and acks of many callers', () => {
     expect(claimed[0]!.nextDueMs).toBe(0)
     // what waits now is the end of the first lease
     for (const { nextDueMs } of claimed.slice(12)) expect(nextDueMs).toBeGreaterThan(0)
-    expect(spied.calls('lease_messages')).toBe(2)
+    expect(spied.calls('claim_messages')).toBe(2)
 
     const ack = createSharedAck(spied.db, 'many')
     const stale = { id: taken[0]!.id, lease: crypto.randomUUID() }
@@ -46,7 +46,7 @@ describe('claims and acks of many callers', () => {
       [1, 1, 1, 1, 1, 0],
       [1, 1, 0, 0, 0, 0],
     ])
-    expect(spied.calls('lease_messages')).toBe(4)
+    expect(spied.calls('claim_messages')).toBe(4)
   })
 
   it('claims for other types or leases do not go together', async () => {

@@ -100,7 +100,9 @@ describe('Q10: tenants take turns', () => {
     await take('open', 1)
     const other = await open.pool.connect()
     onTestFinished(() => other.release(true))
-    await other.query(`begin; select millrace.lease_messages('open', 1, null, null, null, 0, null, null)`)
+    await other.query(
+      `begin; select millrace.claim_messages('open', 1, null, null, null, 0, null, null, null)`,
+    )
     expect(namesOf(await take('open', 2))).toBe('a2 b2')
   })
 })

@@ -44,7 +44,7 @@ const byWakes = {
     return waker
   },
 }
-const claims = (): number => spied.calls('lease_messages')
+const claims = (): number => spied.calls('claim_messages')
 
 async function send(queue: string, message = {}): Promise<number> {
   return (await sendMessages(open.db, queue, [{ dataText: '1', ...message }])).queueId
@@ -76,28 +76,28 @@ async function handledAndWaiting(queue: string): Promise<{ seen: string[]; warne
   work(queue, ({ dataText }) => void seen.push(dataText), { ...byWakes, pollMs: null, ports, ...batches })
   await vi.waitFor(() => expect(seen).toHaveLength(1), 10_000)
   // The worker claims again at once. If a test let the lease expire before that claim, the worker would take the message back.
-  await spied.waitForCalls('lease_messages', 2)
+  await spied.waitForCalls('claim_messages', 2)
   return { seen, warned }
 }
 
 describe('an idle worker', () => {
   it('makes one query a poll, whatever its concurrency', async () => {
     work('idle', () => {}, { concurrency: 50, pollMs: 1000 })
-    await spied.waitForCalls('lease_messages', 1)
+    await spied.waitForCalls('claim_messages', 1)
     for (const polls of [2, 3, 4]) {
       await clock.waitForTimers(1)
       expect(clock.nextIn()).toBe(1000)
       await clock.advance(999)
       expect(claims()).toBe(polls - 1)
       await clock.advance(1)
-      await spied.waitForCalls('lease_messages', polls)
+      await spied.waitForCalls('claim_messages', polls)
     }
     expect(claims()).toBe(4)
   })
 
   it('makes none while wakes come and nothing is due', async () => {
     work('asleep', () => {}, { ...byWakes, pollMs: null })
-    await spied.waitForCalls('lease_messages', 1)
+    await spied.waitForCalls('claim_messages', 1)
     await clock.advance(86_400_000)
     expect(clock.pending()).toBe(0)
     expect(claims()).toBe(1)
@@ -107,7 +107,7 @@ describe('an idle worker', () => {
     const id = await send('woken', { delayMs: 3_600_000 })
     let handled = 0
     work('woken', () => void handled++, { ...byWakes, pollMs: null })
-    await spied.waitForCalls('lease_messages', 1)
+    await spied.waitForCalls('claim_messages', 1)
     await clock.waitForTimers(1)
     // the claim that this wake causes is on its way when the message and its own wake come
     subjects.wake(`q${id}`)
@@ -123,7 +123,7 @@ describe('an idle worker', () => {
     await send('due', { delayMs: 30_000 })
     let handled = 0
     work('due', () => void handled++, { ...byWakes, pollMs: 60_000 })
-    await spied.waitForCalls('lease_messages', 1)
+    await spied.waitForCalls('claim_messages', 1)
     await clock.waitForTimers(1)
     expect(clock.nextIn()).toBeGreaterThan(25_000)
     expect(clock.nextIn()).toBeLessThanOrEqual(30_000)
@@ -142,7 +142,7 @@ describe('an idle worker', () => {
     work('held', () => {}, { ...byWakes, pollMs: null })
     const pauses: number[] = []
     while (pauses.length < 7) {
-      await spied.waitForCalls('lease_messages', pauses.length + 1)
+      await spied.waitForCalls('claim_messages', pauses.length + 1)
       await clock.waitForTimers(1)
       pauses.push(clock.nextIn()!)
       await clock.advance(pauses.at(-1)!)
@@ -293,16 +293,16 @@ describe('a broken connection', () => {
   it('is tried again with growing pauses, for claims and for settles', async () => {
     await send('broken')
     spied.lose('ensure_queue', 1)
-    spied.lose('lease_messages', 3)
+    spied.lose('claim_messages', 3)
     spied.lose('ack_messages', 2)
     let handled = 0
     work('broken', () => void handled++, { ...byWakes, pollMs: null })
     const pauses: (number | undefined)[] = []
     for (const [name, count] of [
       ['ensure_queue', 1],
-      ['lease_messages', 1],
-      ['lease_messages', 2],
-      ['lease_messages', 3],
+      ['claim_messages', 1],
+      ['claim_messages', 2],
+      ['claim_messages', 3],
       ['ack_messages', 1],
       ['ack_messages', 2],
     ] as const) {

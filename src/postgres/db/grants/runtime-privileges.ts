@@ -100,7 +100,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
 export const sequencePrivileges: Record<string, 'SELECT' | 'USAGE'> = {
   // readers only read it; append takes numbers from it
   event_offset: 'SELECT',
-  // log_successes takes numbers from it for another table
+  // write_successes takes numbers from it for another table
   attempts_id_seq: 'USAGE',
   // send_messages takes the ids before it inserts the rows
   messages_id_seq: 'USAGE',

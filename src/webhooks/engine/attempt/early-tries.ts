@@ -1,7 +1,7 @@
 import type { SendErrorReason, SendResult } from '../../sending/sender.ts'
 import { retryAfterMs, type Outcome } from './retry-policy.ts'
 
-/** What the database needs to know of a failed request to plan early tries (W18): see write_deliveries.sql. */
+/** What the database needs to know of a failed request to plan early tries (W18): see write_troubled_deliveries.sql. */
 export interface EarlyFacts {
   /** This request was an early try, and so no attempt. */
   isEarly: boolean

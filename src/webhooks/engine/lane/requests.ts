@@ -53,7 +53,7 @@ type Flight = Link<{
 
 /** First attempts pass retries, but only so many in a row. */
 const mostPassing = 7
-/** An endpoint that has taken a retry counts for so long as one that limits its pace. write_deliveries.sql has the same time. */
+/** An endpoint that has taken a retry counts for so long as one that limits its pace. write_troubled_deliveries.sql has the same time. */
 const takesRefusedMs = 120_000
 
 /** Sends events to one webhook: as many at once, and as fast, as the limits allow. */

@@ -104,7 +104,7 @@ export class FormatLog {
 }
 
 /**
- * The call of drizzle/functions/webhooks/keep_requests.sql for a statement that selects from `flush_outcomes`.
+ * The call of drizzle/functions/webhooks/keep_requests.sql for a statement that selects from `write_outcomes`.
  *
  * @param first the number of its first parameter
  */

@@ -1,5 +1,4 @@
 import { arrayLiteral, numbersLiteral } from '../../../postgres/db/array-literal.ts'
-import { asWorker } from '../../../postgres/db/as-worker.ts'
 import { fixedStatement } from '../../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../../postgres/db/json-list.ts'
 import type { Db } from '../../../postgres/db/port.ts'
@@ -105,20 +104,20 @@ export interface Flushed {
   busy: string[]
 }
 
-/** See drizzle/functions/webhooks/flush_outcomes.sql. */
+/** See drizzle/functions/webhooks/write_outcomes.sql. */
 function flushCall(name: string): string {
-  return `${name}(${asWorker('$1::text', 17)}::text[], $2::text::uuid[], $3::text::bigint[], $4::text::boolean[],
+  return `${name}($1::text::text[], $2::text::uuid[], $3::text::bigint[], $4::text::boolean[],
     $5::text::boolean[], $6::text::boolean[], $7::text::bigint[], $8::text::jsonb, $9::text::json, $10::text::json,
-    $11::text::json, $12::text::json, $13::text::json, $14::text::integer[], ${splitJsonList('$15')}, $16::integer)`
+    $11::text::json, $12::text::json, $13::text::json, $14::text::integer[], ${splitJsonList('$15')}, $16::integer, $17::text)`
 }
 
 const flushStatement = fixedStatement(
-  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('flush_outcomes'))}`,
+  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('write_outcomes'))}`,
 )
 
 const keepingStatement = fixedStatement(
   (named) => `select o_news, o_busy, o_lost, ${keepRequestsCall(named('keep_requests'), 18)} as kept
-    from ${flushCall(named('flush_outcomes'))}`,
+    from ${flushCall(named('write_outcomes'))}`,
 )
 
 /**

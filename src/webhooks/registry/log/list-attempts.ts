@@ -31,7 +31,7 @@ export interface AttemptListRange {
 
 /**
  * How many deliveries that succeeded at once are shown. About as many are kept; see
- * drizzle/functions/webhooks/log_successes.sql.
+ * drizzle/functions/webhooks/write_successes.sql.
  */
 const keptSuccesses = 1_000
 /** The maximum number in one row. */

@@ -80,7 +80,7 @@ async function messages(
   await step(`${queue}: start`, (on) =>
     runQuery(on, sql`select millrace.start_message(${id}::bigint, ${lease}::uuid)`),
   )
-  const chained = sql`select millrace.ack_and_lease(${queue}::text, 1, '{absent}', null, null, 0, null, true,
+  const chained = sql`select millrace.ack_and_claim(${queue}::text, 1, '{absent}', null, null, 0, null, true, null,
     array[${id}::bigint], array[${lease}::uuid], '{hot}')`
   await step(`${queue}: ack and claim`, (on) => runQuery(on, chained))
 }
@@ -201,8 +201,8 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     const rows = states.map((state, n) => ({ ...unit, offset: first + n, state, attempts: 1, delay: 0 }))
     return runQuery(
       on,
-      sql`select millrace.flush_outcomes('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
-        array[${version}::bigint], '{"wh_zulu": ["troubled"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000)`,
+      sql`select millrace.write_outcomes('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
+        array[${version}::bigint], '{"wh_zulu": ["troubled"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000, null)`,
     )
   }
   await claim('claim webhooks', ['wh_zulu', 'wh_all'])

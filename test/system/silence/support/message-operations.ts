@@ -69,7 +69,7 @@ const lockRow = 'select from millrace.messages where id = $1 for update'
 export const operations = {
   lock: operation('lock', [], ({ id }, { sql }) => sql(lockRow, [id])),
   lockOther: operation('lock the other', [], ({ other }, { sql }) => sql(lockRow, [other!.id])),
-  claim: operation('claim and crash', ['lease_messages'], ({ queue }, { db }) =>
+  claim: operation('claim and crash', ['claim_messages'], ({ queue }, { db }) =>
     leaseMessages(db, queue, { limit: 1, canStart: false }),
   ),
   sweep: followed('sweep', ['sweep_queues', 'sweep_queue'], (_, { db }) => sweepQueues(db)),
@@ -115,7 +115,7 @@ export const operations = {
   start: operation('start', ['start_message'], (held, { db }) => startMessage(db, held)),
   extend: operation('extend', ['extend_messages'], (held, { tx }, queue) => queue.extend([held], { tx })),
   ack: operation('ack', ['ack_messages'], (held, { tx }, queue) => queue.ack([held], { tx })),
-  ackAndClaim: followed('ack, claim and crash', ['ack_and_lease'], (held, { db }) =>
+  ackAndClaim: followed('ack, claim and crash', ['ack_and_claim'], (held, { db }) =>
     ackAndLease(db, held.queue, [{ ...held, leaseMs } as Subject & ClaimedMessage], {
       limit: 1,
       canStart: false,

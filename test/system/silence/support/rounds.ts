@@ -58,7 +58,7 @@ const races: Race[] = [
       // a child's acknowledgement locks its caller, and a claim may come at any moment of that
       stage.database.delays = (text) => ({
         commitMs: text.includes('ack_runs') ? upTo(40) : 0,
-        lateMs: text.includes('lease_messages') ? upTo(40) : 0,
+        lateMs: text.includes('claim_messages') ? upTo(40) : 0,
       })
       return send(stage)
     },

@@ -54,6 +54,6 @@ export function countStatements(db: Db): CountingDb {
 export function kindOf(text: string): 'claim' | 'read' | 'flush' | 'load' | 'other' {
   if (/claim_webhooks|find_work_for_drain/.test(text)) return 'claim'
   if (/read_(tenant_)?events|tenant_pages/.test(text)) return 'read'
-  if (text.includes('flush_outcomes')) return 'flush'
+  if (text.includes('write_outcomes')) return 'flush'
   return text.includes('due_in_ms') ? 'load' : 'other'
 }

@@ -1,8 +1,8 @@
 -- Acknowledges messages and claims others, so that the next message of a key needs no round trip of its own. The first
--- row only has o_held, the result of ack_messages. The others are those of lease_messages. p_keys are the keys of the
+-- row only has o_held, the result of ack_messages. The others are those of claim_messages. p_keys are the keys of the
 -- acknowledged messages: if the claim takes the next message of each, and leaves no place of the queue's
 -- concurrency that a message waits for, nobody is woken.
-CREATE OR REPLACE FUNCTION "millrace"."ack_and_lease"(
+CREATE OR REPLACE FUNCTION "millrace"."ack_and_claim"(
   p_queue text,
   p_limit integer,
   p_types text[],
@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION "millrace"."ack_and_lease"(
   p_ahead_ms integer,
   p_target_version integer,
   p_can_start boolean,
+  p_worker text,
   p_ids bigint[],
   p_leases uuid[],
   p_keys text[]
@@ -48,8 +49,8 @@ BEGIN
   RETURN NEXT;
   -- it has locks by now, so it must not wait for shared limits
   IF NOT v_has_limits OR "millrace"."lock_limits"(v_queue_id, false) THEN
-    RETURN QUERY SELECT l.*, NULL::bigint[] FROM "millrace"."lease_messages"(
-      p_queue, p_limit, p_types, p_lease_ms, p_environment, p_ahead_ms, p_target_version, p_can_start) l;
+    RETURN QUERY SELECT l.*, NULL::bigint[] FROM "millrace"."claim_messages"(
+      p_queue, p_limit, p_types, p_lease_ms, p_environment, p_ahead_ms, p_target_version, p_can_start, p_worker) l;
   END IF;
   -- a claim doesn't wait for the disk, but an acknowledgement does
   PERFORM set_config('synchronous_commit', v_durability, true), set_config('millrace.claims_next', 'off', true);

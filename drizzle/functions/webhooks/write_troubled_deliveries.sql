@@ -17,11 +17,12 @@
 --
 -- After a 429, 502, 503 or 52x, the next try is a step of the ladder: within half the time for which the event has been failing.
 -- With `isSpared`, the last attempt itself becomes that step, until the ladder ends.
-CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
+CREATE OR REPLACE FUNCTION "millrace"."write_troubled_deliveries"(
   p_ids text[],
   p_rows json,
   p_promote json,
   p_log json,
+  p_worker text,
   OUT o_keys text[],
   OUT o_data text[]
 )
@@ -44,8 +45,7 @@ DECLARE
 BEGIN
   WITH logged AS (
     INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, early, worker)
-      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early,
-          nullif(current_setting('millrace.worker', true), '')
+      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early, p_worker
         FROM json_to_recordset(coalesce(p_log, '[]')) AS a (
           id text, "offset" bigint, attempt integer, "durationMs" integer, outcome text,
           status integer, error text, answer text, early boolean)

@@ -6,11 +6,12 @@
 --
 -- The newest thousand deliveries of each webhook are kept. Older ones are deleted here now and then: the more a row
 -- contains, the more likely.
-CREATE OR REPLACE FUNCTION "millrace"."log_successes"(
+CREATE OR REPLACE FUNCTION "millrace"."write_successes"(
   p_ids text[],
   p_counts integer[],
   p_entries text[],
-  p_except text[]
+  p_except text[],
+  p_worker text
 ) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) AS $$
@@ -22,8 +23,7 @@ DECLARE
   v_first bigint;
 BEGIN
   INSERT INTO "millrace"."successes" (webhook_id, id, at, count, entries, worker)
-    SELECT l.id, nextval('"millrace"."attempts_id_seq"'), clock_timestamp(), l.count, l.entries,
-        nullif(current_setting('millrace.worker', true), '')
+    SELECT l.id, nextval('"millrace"."attempts_id_seq"'), clock_timestamp(), l.count, l.entries, p_worker
       FROM unnest(p_ids, p_counts, p_entries) AS l (id, count, entries)
       WHERE l.count > 0 AND l.id <> ALL (p_except);
   INSERT INTO "millrace"."delivery_counts" AS c (minute, session, delivered)

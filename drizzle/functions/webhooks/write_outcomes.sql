@@ -1,9 +1,9 @@
 -- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log and leases. Publishes
 -- operational events, such as a disabled webhook. The arrays p_ids to p_versions, p_success_counts and p_successes
--- have an entry for each webhook; write_webhooks and log_successes explain them. The lease token guards each
+-- have an entry for each webhook; write_webhooks and write_successes explain them. The lease token guards each
 -- webhook's part, so a worker that lost its lease changes nothing. The results are JSON: nothing was written for
 -- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
--- others, o_news has their state if it is news to the caller.
+-- others, o_news has their state if it is news to the caller. p_worker is the caller's name, for the attempt log.
 --
 -- p_flags lists by id what is true of only a few webhooks:
 -- - saturated: as many deliveries are in trouble as allowed. troubled: it has an entry in p_rows or p_promote.
@@ -12,7 +12,7 @@
 --
 -- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
 -- plan, and 0.3 ms to run.
-CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
+CREATE OR REPLACE FUNCTION "millrace"."write_outcomes"(
   p_ids text[],
   p_tokens uuid[],
   p_offsets bigint[],
@@ -29,6 +29,7 @@ CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
   p_success_counts integer[],
   p_successes text[],
   p_lease_ms integer,
+  p_worker text,
   OUT o_news text,
   OUT o_busy text,
   OUT o_lost text
@@ -89,14 +90,15 @@ BEGIN
     END IF;
     v_written := ARRAY(SELECT unnest(v_held.o_ids)
       INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
-    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+    v_dead := "millrace"."write_troubled_deliveries"(
+      v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log, p_worker);
   END IF;
   IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
     PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_succeeded, p_flags, p_rows, p_log);
     PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
   IF p_success_counts IS NOT NULL THEN
-    PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
+    PERFORM "millrace"."write_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
   END IF;
   v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,

@@ -24,7 +24,9 @@
 -- A worker that holds several messages passes p_can_start: whether it can start one at once. Its attempts are then
 -- provisional (see release_due), except for a single message that starts at once and has more attempts left. o_suspect
 -- says that the worker has to call start_message before it starts the message.
-CREATE OR REPLACE FUNCTION "millrace"."lease_messages"(
+--
+-- p_worker is the caller's name, which a job's runs show.
+CREATE OR REPLACE FUNCTION "millrace"."claim_messages"(
   p_queue text,
   p_limit integer,
   p_types text[],
@@ -32,7 +34,8 @@ CREATE OR REPLACE FUNCTION "millrace"."lease_messages"(
   p_environment text,
   p_ahead_ms integer,
   p_target_version integer,
-  p_can_start boolean
+  p_can_start boolean,
+  p_worker text
 )
 RETURNS TABLE (
   o_id bigint,
@@ -118,7 +121,7 @@ BEGIN
       "millrace"."key_places"(q.key_concurrency, q.key_order), q.claimed_at, q.has_tenants, q.has_tenants AND p_types IS NULL,
       q.start_limit, q.start_period_ms, q.key_start_limit IS NOT NULL, coalesce(q.start_limit, q.key_start_limit) IS NOT NULL,
       coalesce(q.start_within_ms, q.finish_within_ms) IS NOT NULL, q.finish_within_ms * interval '1 ms',
-      CASE WHEN q.is_job THEN nullif(current_setting('millrace.worker', true), '') END, q.limit_options
+      CASE WHEN q.is_job THEN p_worker END, q.limit_options
     INTO v_queue_id, v_ours, v_limited, v_key_places, v_noted_at, v_has_tenants, v_in_turns,
       v_starts, v_period_ms, v_has_key_starts, v_counts_starts, v_has_deadlines, v_finish_within, v_worker, v_shared
     FROM "millrace"."installation" i LEFT JOIN "millrace"."queues" q ON q.name = p_queue
