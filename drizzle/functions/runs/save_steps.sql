@@ -7,8 +7,8 @@
 -- step. The steps that ended after `known` follow, up to 3 MiB. An empty o_result stands for the one that was just sent.
 -- Their o_due_in_ms is the time of their end instead, in microseconds since 1970.
 --
--- Usually, every run is held and there is nothing new but the steps that were sent. If the runs give the number of those
--- in `sent`, the answer is then a single row without o_run, whose o_due_in_ms is the time of their end.
+-- Usually, every run is held and there is nothing new but the steps that were sent. The answer is then a single row
+-- without o_run, whose o_due_in_ms is the time of their end.
 --
 -- With several runs, it waits for none: one that somebody has locked is `busy`. With p_strict, it raises an error
 -- unless it saves every step, so that the caller's other writes roll back (R2).
@@ -45,7 +45,6 @@ DECLARE
   v_parked bigint[];
   v_notes boolean;
   v_parks boolean;
-  v_sent integer;
   v_saved integer;
   v_keys text[];
 BEGIN
@@ -56,10 +55,10 @@ BEGIN
         array_agg(m.id) FILTER (WHERE r."ageMs" IS NOT NULL AND m.headers ->> 'millrace-steps' IS NULL
           OR m.due_at < v_now + r."leaseMs" * interval '0.75 ms' OR r.advances AND (m.attempts > 1 OR m.lapses > 0 OR m.has_error)),
         array_agg(m.id) FILTER (WHERE r.advances), array_agg(m.id) FILTER (WHERE r.waits), array_agg(m.id) FILTER (WHERE r.loads),
-        bool_or(r."ageMs" IS NOT NULL OR r.progress IS NOT NULL), bool_or(r.park IS NOT NULL), sum(r.sent)
-      INTO v_queue_id, v_ids, v_known, v_leases_ms, v_touched, v_advanced, v_waiting, v_loading, v_notes, v_parks, v_sent
+        bool_or(r."ageMs" IS NOT NULL OR r.progress IS NOT NULL), bool_or(r.park IS NOT NULL)
+      INTO v_queue_id, v_ids, v_known, v_leases_ms, v_touched, v_advanced, v_waiting, v_loading, v_notes, v_parks
       FROM json_to_recordset(p_runs) AS r (id bigint, lease uuid, "leaseMs" integer, known integer, "ageMs" bigint,
-        advances boolean, waits boolean, loads boolean, progress text, park json, sent integer)
+        advances boolean, waits boolean, loads boolean, progress text, park json)
       LEFT JOIN LATERAL (
         SELECT m.id, m.queue_id, m.due_at, m.attempts, m.lapses, m.headers, m.last_error IS NOT NULL AS has_error
           FROM "millrace"."messages" m
@@ -121,7 +120,7 @@ BEGIN
     RAISE EXCEPTION 'the run was cancelled, or another attempt has taken over the step' USING ERRCODE = 'MR005';
   END IF;
   -- only a run that waits can have a pending step, whose row would differ from what was sent
-  IF v_saved = v_sent AND v_lasts = v_known AND v_waiting IS NULL AND v_loading IS NULL AND NOT v_parks
+  IF v_saved = json_array_length(p_steps) AND v_lasts = v_known AND v_waiting IS NULL AND v_loading IS NULL AND NOT v_parks
     AND array_position(v_ids, NULL) IS NULL THEN
     o_due_in_ms := extract(epoch FROM v_now) * 1000000;
     RETURN NEXT;

@@ -137,7 +137,7 @@ export async function saveSteps(
   // inputs follow the results, because the JSON of the steps is parsed several times
   for (const row of written) if (typeof row.inputs === 'string') row.inputs = results.push(row.inputs)
   const values = [
-    JSON.stringify(requests.map(({ run, steps }) => ({ sent: steps.length, ...run }))),
+    JSON.stringify(requests.map(({ run }) => run)),
     JSON.stringify(written),
     jsonList(results),
     isStrict,

@@ -570,7 +570,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('grant_grace', [token])
     await call('end_leases', [token], [1])
     await call('write_troubled_deliveries', ['w'], rows, promote, log, null)
-    for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
+    for (const units of [null, ['k']]) await call('read_deliveries', ['w'], units, [0], 10, 10, 1000)
     for (const skips of [false, true]) await call('seek_deliveries', 'none', 0, skips)
     await call('units_to_promote', ['w'], { w: ['troubled'] }, [-1], rows, promote)
     await call('disable_after_lead')

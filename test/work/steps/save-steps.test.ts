@@ -46,17 +46,4 @@ describe('a save of steps that have ended', () => {
     expect(answers.map(({ lease }) => lease)).toEqual(['held', 'busy'])
     expect(await saveSteps(open().db, [lost])).toMatchObject([{ lease: 'lost' }])
   })
-
-  it('gives an earlier release a row for the run and for each step', async () => {
-    const [, one] = await twoRuns()
-    const { run } = requestOf(one, [])
-    const { rows } = await open().pool.query(
-      `select o_run, o_name, o_state from millrace.save_steps($1, $2, '{1}', false)`,
-      [JSON.stringify([run]), JSON.stringify([{ run: 1, rank: 1, ...ended[0] }])],
-    )
-    expect(rows).toEqual([
-      { o_run: 1, o_name: null, o_state: 'held' },
-      { o_run: 1, o_name: 'a', o_state: 'succeeded' },
-    ])
-  })
 })

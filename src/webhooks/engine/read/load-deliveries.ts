@@ -39,11 +39,13 @@ const firstLoad: LoadLimits = { each: firstLoadRows, rows: null, skip: [] }
 /** Loading stops after the delivery at which their total size reaches this limit. */
 const loadBytes = 1024 * 1024
 
-/** See drizzle/functions/webhooks/load_deliveries.sql. */
+/** See drizzle/functions/webhooks/read_deliveries.sql. */
 const loadStatement = fixedStatement(
-  (named) => `select o_webhook_id, o_offset::text, o_unit, o_attempts, o_due_in_ms::text, o_type, o_key,
-      o_tenant, o_data, o_headers, o_published, o_cut
-    from ${named('load_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer)`,
+  (
+    named,
+  ) => `select o_webhook_id, o_offset::text, o_unit, o_attempts, o_due_in_ms::text, o_planned_in_ms::text,
+      o_type, o_key, o_tenant, o_data, o_headers, o_published, o_cut
+    from ${named('read_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer)`,
 )
 
 /** Loads the due retries of some webhooks, the oldest first. With `units`, it loads their deliveries instead, unit by unit and in order. */
@@ -63,18 +65,18 @@ interface LoadedRow extends EventRow {
   o_unit: string | null
   o_attempts: number
   o_due_in_ms: string
+  o_planned_in_ms: string
   o_cut: boolean
 }
 
 function toDelivery(row: LoadedRow): LoadedDelivery {
-  const inMs = toNumber(row.o_due_in_ms)
   return {
     webhookId: row.o_webhook_id,
     offset: toNumber(row.o_offset),
     unit: row.o_unit,
     attempts: row.o_attempts,
-    dueInMs: Math.max(inMs, 0),
-    plannedInMs: Math.max(-inMs, 0),
+    dueInMs: toNumber(row.o_due_in_ms),
+    plannedInMs: toNumber(row.o_planned_in_ms),
     event: row.o_type === null ? null : toEvent(row),
     cut: row.o_cut,
   }

@@ -2,11 +2,11 @@
 -- oldest first. With p_units, they are the deliveries of each of these units of one webhook, in order. Each webhook or unit
 -- gets p_each at most, and none with an offset in p_skip. o_type is null if the event was trimmed.
 --
--- o_due_in_ms is 0 for a delivery that is due. For an early try (W18), it is minus the time until the planned attempt. Earlier
--- releases read that as due, and a further column would break them.
+-- o_due_in_ms is 0 for a delivery that is due. If that is an early try (W18), o_planned_in_ms is the time until the planned
+-- attempt. Otherwise that is 0.
 --
 -- It stops after the row that reaches p_rows (null: no limit) or p_bytes, and marks that row with o_cut.
-CREATE OR REPLACE FUNCTION "millrace"."load_deliveries"(
+CREATE OR REPLACE FUNCTION "millrace"."read_deliveries"(
   p_ids text[],
   p_units text[],
   p_skip bigint[],
@@ -14,7 +14,7 @@ CREATE OR REPLACE FUNCTION "millrace"."load_deliveries"(
   p_rows integer,
   p_bytes integer
 ) RETURNS TABLE (
-  o_webhook_id text, o_offset bigint, o_unit text, o_attempts integer, o_due_in_ms bigint,
+  o_webhook_id text, o_offset bigint, o_unit text, o_attempts integer, o_due_in_ms bigint, o_planned_in_ms bigint,
   o_type text, o_key text, o_tenant text, o_data text, o_headers text, o_published text, o_cut boolean
 )
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
@@ -25,10 +25,10 @@ DECLARE
   v_rows integer := 0;
   v_bytes bigint := 0;
 BEGIN
-  FOR o_webhook_id, o_offset, o_unit, o_attempts, o_due_in_ms, o_type, o_key, o_tenant, v_data, o_headers, o_published IN
+  FOR o_webhook_id, o_offset, o_unit, o_attempts, o_due_in_ms, o_planned_in_ms, o_type, o_key, o_tenant, v_data, o_headers, o_published IN
     SELECT w.id, d."offset", d.unit, d.attempts,
-        CASE WHEN d.due_at > v_now THEN (extract(epoch FROM d.due_at - v_now) * 1000)::bigint
-          WHEN d.planned_at > v_now THEN (extract(epoch FROM v_now - d.planned_at) * 1000)::bigint ELSE 0 END,
+        CASE WHEN d.due_at > v_now THEN (extract(epoch FROM d.due_at - v_now) * 1000)::bigint ELSE 0 END,
+        CASE WHEN d.due_at > v_now THEN 0 WHEN d.planned_at > v_now THEN (extract(epoch FROM d.planned_at - v_now) * 1000)::bigint ELSE 0 END,
         e.type, e.key, e.tenant, e.data, e.headers::text, encode(timestamptz_send(e.published_at), 'hex')
       FROM unnest(p_ids) AS i (id)
       CROSS JOIN LATERAL (SELECT w.id, w.stream_id FROM "millrace"."webhooks" w WHERE w.id = i.id OFFSET 0) w
