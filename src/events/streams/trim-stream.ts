@@ -36,7 +36,7 @@ export async function trimStream(
     const [row] = await retryWhileLocked(db, options, { stream }, (timeoutMs) =>
       runQuery<{ deleted: string }>(
         on,
-        sql`select ${qualified(on, 'trim_events')}(s.name, ${through}::bigint, ${stepRows}::integer, null)::text as deleted
+        sql`select ${qualified(on, 'trim_stream')}(s.name, ${through}::bigint, ${stepRows}::integer)::text as deleted
         from ${on.tables.streams} s where s.name = ${stream}::text and ${lockTimeout(timeoutMs)}`,
       ),
     )

@@ -182,7 +182,7 @@ describe('a loss', () => {
     const offsets = await publish(platform, 5)
     const billing = platform.store.stream('orders').consumer('billing')
     await billing.save(offsets[0]!)
-    await platform.sql(`select millrace.trim_events('orders', $1, 1000, null)`, [offsets[2]])
+    await platform.sql(`select millrace.trim_stream('orders', $1, 1000)`, [offsets[2]])
     const page = await billing.read()
     expect(page).toMatchObject({ after: offsets[0], missed: 2, events: { length: 2 } })
     await billing.save(page.next)

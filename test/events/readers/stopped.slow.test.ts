@@ -58,14 +58,14 @@ it('U1, U3: readers that share a search miss exactly what they have unread', asy
     insert into millrace.offsets (stream_id, tenant, consumer, "offset")
       select s.id, tenant, 'c' || place, place from millrace.streams s, unnest(array['', 'a']) tenant, unnest(array[0, 400, 599, 600]) place
         where s.name = 'orders';
-    select millrace.trim_events('orders', 100, 1000, null);
+    select millrace.trim_stream('orders', 100, 1000);
     delete from millrace.reader_states`)
   const unread = await query(`select r.tenant, r.name, cardinality(u.o_offsets) as missed from (
       select stream_id, 'webhook' as kind, coalesce(tenant, '') as tenant, id as name from millrace.webhooks
       union all select stream_id, 'consumer', tenant, consumer from millrace.offsets) r,
     millrace.unread_events(r.stream_id, r.kind, r.tenant, r.name, null, 0, 600) u where u.o_offsets <> '{}' order by 1, 2`)
   expect(unread.length).toBeGreaterThan(100)
-  await query(`select millrace.trim_events('orders', 600, 1000, null)`)
+  await query(`select millrace.trim_stream('orders', 600, 1000)`)
   expect(
     await query('select tenant, name, missed::integer from millrace.reader_states order by 1, 2'),
   ).toEqual(unread)

@@ -5,7 +5,7 @@ import { rowsTouched } from '../../support/rows-touched.ts'
 
 const read = 'select * from millrace.read_events($1, $2, 100, null, null, 1000000, 1000)'
 const search = `select millrace.offset_at(id, now()) from millrace.streams where name = $1`
-const trim = 'select millrace.trim_events($1, 500, 100, null) as n'
+const trim = 'select millrace.trim_stream($1, 500, 100) as n'
 
 describe('a stream', () => {
   let client: pg.Client

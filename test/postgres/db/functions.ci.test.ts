@@ -57,7 +57,7 @@ describe.each(['millrace', 'events_of_mine'])('the functions in schema %s', (sch
     ['function wake_queue', 'create function wake_queue(p_queue_id bigint) returns void return null'],
     ['function read_events', 'alter function read_events set enable_seqscan = on'],
     ['procedure publish', 'alter procedure publish set search_path = public'],
-    ['function trim_events', 'alter function trim_events security invoker'],
+    ['function trim_stream', 'alter function trim_stream security invoker'],
   ])('are named when they differ: %s', async (name, change) => {
     await db
       .transaction(async (tx) => {
@@ -177,7 +177,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('read_tenant_events', 's', 0, 10, ['a'], ['a%'], 1_000_000, 1000, 'x')
     await call('read_tails', '[{"tail":0,"stream":"s","after":0,"tenants":["x"],"whole":true}]', 1_000_000)
     await call('offset_at', 1, '2000-01-01')
-    await call('trim_events', 's', 1, 10, null)
+    await call('trim_stream', 's', 1, 10)
     await call('expire_events', 's', 0, 1, 10)
     await call('note_holds', 1, [1], ['x'], 1)
     await call('delete_events', 1, [], [])

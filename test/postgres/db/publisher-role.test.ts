@@ -62,7 +62,7 @@ describe('a role that may publish and nothing else', () => {
     ['route up to a horizon of its own', `select millrace.refresh_backlog(null, '1 hour', '{"1": 99}')`],
     ['claim with one', `select millrace.claim_backlog(null, 1000, 1, 1000, '{}', '{}', '{"1": 99}')`],
     ['read with one', `select millrace.first_pages('{w}', 1, 1000, '{"1": 99}')`],
-    ['trim a stream', `select millrace.trim_events('orders', 10, 10, null)`],
+    ['trim a stream', `select millrace.trim_stream('orders', 10, 10)`],
   ])('cannot %s', async (_, statement) => {
     const client = new pg.Client(role.url)
     await client.connect()

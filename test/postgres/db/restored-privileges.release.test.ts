@@ -76,7 +76,7 @@ const grants = [
   `grant usage on schema millrace to ${roles.reader}`,
 ]
 const publish = `select millrace.publish_event('orders', 'placed', '1')`
-const trim = `select millrace.trim_events('orders', 9000000000, 1, null)`
+const trim = `select millrace.trim_stream('orders', 9000000000, 1)`
 const ofPublisher = [
   'announce_wake_now',
   'append',
@@ -107,7 +107,7 @@ async function expectRolesWork(url: string): Promise<void> {
   expect(await findingsOf(as(roles.app, url))).toMatchObject([{ level: 'ok' }])
   await query(as(roles.web, url), publish)
   await expect(query(as(roles.web, url), trim)).rejects.toMatchObject({ code: '42501' })
-  expect(await query(as(roles.app, url), trim)).toEqual([{ trim_events: '1' }])
+  expect(await query(as(roles.app, url), trim)).toEqual([{ trim_stream: '1' }])
 }
 
 const admin = inject('adminUrl')
@@ -157,7 +157,7 @@ describe.runIf(canDump)('a restored dump', () => {
     await fill(url)
     const owner = as(roles.owner, url)
     await query(owner, ...grants)
-    expect(await callableBy(roles.web, url)).toContain('trim_events')
+    expect(await callableBy(roles.web, url)).toContain('trim_stream')
 
     const calls = await query(
       url,
@@ -178,12 +178,12 @@ describe.runIf(canDump)('a restored dump', () => {
     await query(owner, trim)
 
     expect(await findingsOf(owner)).toMatchObject([
-      { level: 'fail', text: expect.stringMatching(/PUBLIC.*restore.*trim_events.*millrace migrate/) },
+      { level: 'fail', text: expect.stringMatching(/PUBLIC.*restore.*trim_stream.*millrace migrate/) },
     ])
     expect((await migrateAt(owner, '--dry-run')).out).toMatch(
-      /would revoke ALL ON FUNCTION millrace.trim_events/,
+      /would revoke ALL ON FUNCTION millrace.trim_stream/,
     )
-    expect(await callableBy(roles.web, url)).toContain('trim_events')
+    expect(await callableBy(roles.web, url)).toContain('trim_stream')
     expect((await migrateAt(owner)).out).toContain(`revoked ${calls.length} privileges`)
     expect(await callableBy(roles.web, url)).toEqual(ofPublisher)
     expect(await callableBy('public', url)).toEqual([])
@@ -215,7 +215,7 @@ describe.runIf(canDump)('a restored dump', () => {
     await query(owner, `alter default privileges grant execute on functions to ${roles.web}, ${roles.app}`)
     await restore(owner, '--no-owner')
     expect(await findingsOf(owner)).toMatchObject([
-      { level: 'fail', text: expect.stringMatching(`role ${roles.web} .*default privileges.*trim_events`) },
+      { level: 'fail', text: expect.stringMatching(`role ${roles.web} .*default privileges.*trim_stream`) },
     ])
     await migrateAt(owner)
     expect(await callableBy(roles.web, url)).toEqual(
@@ -239,11 +239,11 @@ it("`migrate` leaves grants that were given on purpose, and others' functions", 
   const owner = as(roles.owner, original.url)
   await query(
     owner,
-    `grant execute on function millrace.trim_events to ${roles.reader}`,
+    `grant execute on function millrace.trim_stream to ${roles.reader}`,
     'create function millrace.mine() returns integer security definer return 1',
   )
   expect((await migrateAt(owner)).out).not.toContain('revoked')
-  expect(await callableBy(roles.reader, owner)).toEqual(['mine', 'trim_events'])
+  expect(await callableBy(roles.reader, owner)).toEqual(['mine', 'trim_stream'])
 })
 
 it.each([

@@ -28,7 +28,7 @@ async function publish(...tenants: string[]): Promise<number[]> {
 }
 
 const trim = (through = Number.MAX_SAFE_INTEGER) =>
-  world.sql(`select millrace.trim_events('orders', $1, 10000, null)`, [through])
+  world.sql(`select millrace.trim_stream('orders', $1, 10000)`, [through])
 const untilNotices = (count: number) =>
   world.until(`select from millrace.events where type = 'webhook.exhausted'`, (rows) => rows.length === count)
 
@@ -65,7 +65,7 @@ it('O3: erases the answers about an alert that quoted its event, after the alert
   world.start()
   await world.until(`select from millrace.deliveries where state = 'dead'`, (rows) => rows.length === 4)
   await trim()
-  await world.sql(`select millrace.trim_events('millrace.webhooks', millrace.last_offset(), 10, null)`)
+  await world.sql(`select millrace.trim_stream('millrace.webhooks', millrace.last_offset(), 10)`)
   await expectErasure()
 })
 

@@ -215,6 +215,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     }).flatMap(([name, privileges]) =>
       privileges.map((privilege) => ({ role: limited.name, name, privilege, grantable: false })),
     )
+    added.push({ role: limited.name, name: 'trim_stream', privilege: 'EXECUTE', grantable: true })
     expect([after, after.length]).toEqual([
       expect.arrayContaining([...before, ...added]),
       before.length + added.length,

@@ -174,7 +174,7 @@ describe('a backlog of stored deliveries', () => {
 
   it('goes on after more trimmed events than one load returns (W1)', async () => {
     const { offsets } = await backlog(keysOf(100, 1))
-    await world.sql(`select millrace.trim_events('orders', $1, 10000, null)`, [offsets[97]])
+    await world.sql(`select millrace.trim_stream('orders', $1, 10000)`, [offsets[97]])
     const endpoint = createScriptedEndpoint(ports.clock, () => [])
     start(endpoint)
     await untilLeft(0)

@@ -49,9 +49,7 @@ describe('a redrive in steps', () => {
 
   it('reports its progress in the client, without the events that were trimmed', async () => {
     const id = await withDeadLetters(3)
-    await server.db.drizzle.execute(
-      `select millrace.trim_events('orders', millrace.last_offset() - 2, 1000, null)`,
-    )
+    await server.db.drizzle.execute(`select millrace.trim_stream('orders', millrace.last_offset() - 2, 1000)`)
     const steps: RedriveProgress[] = []
     expect(await clientWith().webhooks.redrive(id, { onProgress: (step) => steps.push(step) })).toBe(2)
     expect(steps).toMatchObject([

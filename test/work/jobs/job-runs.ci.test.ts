@@ -155,7 +155,7 @@ describe('the view job_runs', () => {
     await expectAll('running')
     await store.queue('shares').ack(messages)
     await expectAll('succeeded')
-    await pool.query(`select millrace.trim_events('large', 1000000, 100, null)`)
+    await pool.query(`select millrace.trim_stream('large', 1000000, 100)`)
     await expectAll('succeeded')
   })
 

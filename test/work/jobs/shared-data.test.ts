@@ -24,7 +24,7 @@ afterAll(async () => {
 const data = 'x'.repeat(600)
 const rowsOf = async (text: string, ...values: unknown[]): Promise<unknown[]> =>
   (await open.pool.query(text, values)).rows as unknown[]
-const trim = (name: string): string => `select millrace.trim_events('${name}', 1000000, 100, null)`
+const trim = (name: string): string => `select millrace.trim_stream('${name}', 1000000, 100)`
 
 /** A job on a stream of the same name. Its first event is behind it, because that one is always copied. */
 async function declare() {

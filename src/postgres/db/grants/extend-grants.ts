@@ -35,6 +35,9 @@ const signsOfRuntime: Record<string, string[]> = {
   EXECUTE: ['append', 'trim_events'],
 }
 
+/** The former name of each function that runs as its owner and was renamed. A grant on the old one stands for the new one. */
+const formerNames: Record<string, string> = { trim_stream: 'trim_events' }
+
 /** Tells from their grants what the roles are for. */
 export function grantedRoles(grants: readonly HeldGrant[]): GrantedRole[] {
   const names = new Set(grants.flatMap(({ role }) => role ?? []))
@@ -42,7 +45,7 @@ export function grantedRoles(grants: readonly HeldGrant[]): GrantedRole[] {
 }
 
 function kindOf(own: readonly HeldGrant[]): GrantedRole['kind'] {
-  const held = new Set(own.map(({ privilege, name }) => `${privilege} ${name}`))
+  const held = new Set(own.map(({ privilege, name }) => `${privilege} ${formerNames[name] ?? name}`))
   const signs = Object.entries(signsOfRuntime)
   if (signs.every(([privilege, names]) => names.every((name) => held.has(`${privilege} ${name}`))))
     return 'runtime'
@@ -78,6 +81,7 @@ export function extendGrants(
   const routines = objectsOf(applied).flatMap(({ kind, name }) =>
     kind === 'function' || kind === 'procedure' ? name : [],
   )
+  const added = routines.filter((name) => !existing.includes(name))
   const wanted = ({ name: role, kind }: GrantedRole): string[] => {
     if (kind === 'runtime')
       return [
@@ -89,12 +93,8 @@ export function extendGrants(
   }
   return [
     ...grantedRoles(grants).flatMap(wanted).filter(namesObjects),
-    ...grantsOfNew(
-      routines.filter((name) => !existing.includes(name)),
-      grants,
-      schema,
-      files,
-    ),
+    ...grantsOfNew(added, grants, schema, files),
+    ...added.flatMap((name) => grantsOfRenamed(name, grants, schema)),
     ...applied.flatMap(({ name }) => grantsFor(needsOf[name] ?? {}, grants, schema)),
     ...applied.flatMap(({ name }) => (columnNeedsOf[name] ?? []).map((need) => grantForColumn(schema, need))),
   ].map(ifItExists)
@@ -124,6 +124,13 @@ function grantsOfNew(
         WHERE p.pronamespace = '"${schema}"'::regnamespace::oid AND p.proname = ANY ('{${open.join()}}'::name[])
           AND NOT p.prosecdef AND NOT pg_catalog.has_function_privilege('public'::name, p.oid, 'EXECUTE'::text))`,
   )
+}
+
+/** PUBLIC only has such a grant after a restore without privileges, and `migrate` takes that away. */
+function grantsOfRenamed(name: string, grants: readonly HeldGrant[], schema: string): string[] {
+  return grants
+    .filter((grant) => grant.name === formerNames[name] && grant.role !== null)
+    .map((grant) => grantAgain({ ...grant, name }, schema))
 }
 
 /** A privilege on one column, and what its holders now need too. */

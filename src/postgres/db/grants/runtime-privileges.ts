@@ -34,7 +34,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   cancellations: all,
   streams: ['SELECT', 'INSERT', 'UPDATE'],
   eventTypes: all,
-  // written by the function append and deleted by trim_events and expire_events, which run with their owner's privileges
+  // written by the function append and deleted by trim_stream and expire_events, which run with their owner's privileges
   events: ['SELECT'],
   offsets: all,
   publishKeys: ['SELECT', 'UPDATE', 'DELETE'],

@@ -272,7 +272,7 @@ async function sharedData(db: Db, step: Step): Promise<void> {
   )
   expect(claimed).toMatchObject([{ dataText }, { dataText }])
   await step('shared data: trim', (on) =>
-    runQuery(on, sql`select millrace.trim_events('large', millrace.last_offset(), 10, null)`),
+    runQuery(on, sql`select millrace.trim_stream('large', millrace.last_offset(), 10)`),
   )
   await settle.ackMessages(db, 'on-large', claimed)
 }
