@@ -111,19 +111,6 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
 
   const lastName = async (): Promise<string> => (await readMigrationFiles(sources.folder)).at(-1)!.name
 
-  /** Makes drizzle-kit see a column that has left the schema. */
-  function hadColumn(column: object): void {
-    const path = join(sources.folder, 'meta', snapshots()[0]!)
-    const snapshot = JSON.parse(readFileSync(path, 'utf8'))
-    snapshot.tables['millrace.locks'].columns.old = {
-      name: 'old',
-      type: 'text',
-      primaryKey: false,
-      ...column,
-    }
-    writeFileSync(path, JSON.stringify(snapshot))
-  }
-
   it('keeps a function and a column that have left the source for one release, and then drops them', async () => {
     const drops = [
       'ALTER TABLE "millrace"."locks" DROP COLUMN "old";',
@@ -131,7 +118,7 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
     ]
     const dropsIn = (text: string): string[] => text.split('\n').filter((line) => drops.includes(line))
     sources.drop('offset_at')
-    hadColumn({ notNull: false })
+    sources.hadColumn({ notNull: false })
     const first = await generated()
     expect(dropsIn(first)).toEqual([])
     expect(first).toContain(`-- The next release runs: ${drops[0]}`)
@@ -160,7 +147,7 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
   })
 
   it('refuses to remove a column that inserts have to fill', async () => {
-    hadColumn({ notNull: true })
+    sources.hadColumn({ notNull: true })
     const refused = { code: 1, out: expect.stringContaining('locks.old stays until the next release') }
     expect(await sources.generate()).toMatchObject(refused)
   })

@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -18,6 +18,8 @@ export interface Sources {
   /** Makes a new function of one that is there. */
   copy(name: string, newName: string, ...changes: [string, string][]): void
   drop(name: string): void
+  /** Makes drizzle-kit see a column `locks.old` that has left the schema. */
+  hadColumn(column: { notNull: boolean }): void
   /** Runs `npm run db:generate` on the copy; `out` is all that it printed. */
   generate(...flags: string[]): Promise<{ code: number | null; out: string }>
   /** Runs `npx drizzle-kit` on the copy, with the settings of drizzle.config.ts. */
@@ -47,6 +49,18 @@ export function copySources(): Sources {
         changed(name, changes).replaceAll(`"millrace"."${name}"`, `"millrace"."${newName}"`),
       ),
     drop: (name) => rmSync(pathOf(name)),
+    hadColumn(column) {
+      const file = readdirSync(join(folder, 'meta')).find((name) => name.endsWith('_snapshot.json'))
+      const path = join(folder, 'meta', file!)
+      const snapshot = JSON.parse(readFileSync(path, 'utf8'))
+      snapshot.tables['millrace.locks'].columns.old = {
+        name: 'old',
+        type: 'text',
+        primaryKey: false,
+        ...column,
+      }
+      writeFileSync(path, JSON.stringify(snapshot))
+    },
     generate: (...flags) => run(['scripts/generate-migration.mjs', '--folder', folder, ...flags]),
     kit(...args) {
       const settings = join(folder, 'settings.json')
