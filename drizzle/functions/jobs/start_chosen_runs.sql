@@ -1,5 +1,8 @@
 -- The part of route_chosen that creates runs, like route_to_job. Some end at once: those that a later event has cancelled (J7),
 -- and those whose `runOptions` has failed (J6). They are sent without their keys, so that they wait for no other run.
+--
+-- The caller has locked the trigger, so p_trigger says which events have their runs. Nobody else sees the new runs yet, and those that
+-- end have no keys. So their cancellation has nothing to wait for, and bury_messages returns no key to release.
 CREATE OR REPLACE FUNCTION "millrace"."start_chosen_runs"(p_trigger "millrace"."job_triggers", p_choices jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -46,7 +49,8 @@ BEGIN
       GROUP BY 1, 2 ORDER BY 1 NULLS LAST, 2
   LOOP
     v_ids := "millrace"."send_chosen"(p_trigger.queue_id, v_group.data, v_group.types, v_group.headers,
-      CASE WHEN v_group.cancelled_by IS NULL THEN v_group.choices ELSE ARRAY(SELECT unnest(v_group.choices) - 'key') END);
+      CASE WHEN v_group.cancelled_by IS NULL AND NOT v_group.has_failed THEN v_group.choices
+        ELSE ARRAY(SELECT unnest(v_group.choices) - 'key') END);
     PERFORM "millrace"."note_run_events"(p_trigger.stream_id, v_ids, v_group.offsets, v_group.data);
     IF v_group.cancelled_by IS NOT NULL THEN
       PERFORM "millrace"."cancel_runs"(array_remove(v_ids, NULL), format('the event %s has cancelled it', v_group.cancelled_by), true, false);

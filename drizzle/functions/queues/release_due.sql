@@ -1,6 +1,9 @@
 -- Applies what has become due: delayed messages become ready. So do messages with expired leases, or they become
--- dead letters if that was their last attempt. It never waits: messages that another transaction has locked are
+-- dead letters if that was their last attempt. Messages that another transaction has locked are
 -- left for the next call. If that transaction is the run's own, it is ended (R28).
+--
+-- It has the keys before bury_messages locks the callers of runs, which is against the usual order. So it only waits 100 ms for
+-- a caller, and then leaves all last attempts for the next call: see test/work/steps/lock-order.test.ts.
 --
 -- A provisional attempt is given back (Q8): the message may never have started, or another one crashed the worker.
 -- After two expired leases, workers run the message in a way that leaves no such doubt: see start_message.
@@ -23,6 +26,7 @@ DECLARE
   v_reasons text[];
   v_crashed bigint[];
   v_has_expired boolean;
+  v_lock_timeout text;
 BEGIN
   SELECT array_agg(d.id) FILTER (WHERE NOT d.exhausted),
       array_agg(DISTINCT d.key) FILTER (WHERE d.key IS NOT NULL AND d.state = 'leased'),
@@ -31,7 +35,7 @@ BEGIN
       array_agg(format('the lease of attempt %s of %s ran out', d.attempts, d.max_attempts)
         || CASE WHEN NOT d.provisional THEN '. It may have done its work, so atMostOnce keeps it from starting again' ELSE '' END
         || coalesce('; before that: ' || d.last_error, '')) FILTER (WHERE d.exhausted),
-      array_agg(d.id) FILTER (WHERE d.state = 'leased')
+      array_agg(d.id) FILTER (WHERE d.state = 'leased' AND NOT d.exhausted)
     INTO v_ids, v_keys, v_dead_ids, v_dead_leases, v_reasons, v_crashed
     FROM (
       SELECT m.*, m.state = 'leased' AND m.attempts >= m.max_attempts AND m.provisional IS NOT TRUE AS exhausted
@@ -46,7 +50,7 @@ BEGIN
     ) d;
   o_released := coalesce(cardinality(v_ids), 0);
   o_died := coalesce(cardinality(v_dead_ids), 0);
-  v_has_expired := v_crashed IS NOT NULL;
+  v_has_expired := v_crashed IS NOT NULL OR o_died > 0;
   IF NOT v_has_expired AND o_released < p_limit THEN
     v_has_expired := EXISTS (
       SELECT FROM "millrace"."messages" m
@@ -64,7 +68,15 @@ BEGIN
       WHERE m.id = ANY (v_ids);
   END IF;
   IF o_died > 0 THEN
-    PERFORM "millrace"."bury_messages"(p_queue_id, v_dead_ids, v_dead_leases, v_reasons);
+    v_lock_timeout := current_setting('lock_timeout');
+    BEGIN
+      PERFORM set_config('lock_timeout', '100', true);
+      PERFORM "millrace"."note_crashes"(p_queue_id, v_dead_ids);
+      PERFORM "millrace"."bury_messages"(p_queue_id, v_dead_ids, v_dead_leases, v_reasons);
+      PERFORM set_config('lock_timeout', v_lock_timeout, true);
+    EXCEPTION WHEN lock_not_available THEN
+      o_died := 0;
+    END;
   END IF;
   IF v_keys IS NOT NULL THEN
     PERFORM "millrace"."unblock_heads"(p_queue_id, v_keys);

@@ -1,6 +1,6 @@
--- Cleans up what claims haven't: expired leases in queues without workers, finished messages and runs after their retention,
--- and expired dedupe keys. At most p_limit of each kind and queue; o_more means that there is more left. It never
--- waits for a lock. In a database of another environment than p_environment, it does nothing.
+-- Cleans up what claims haven't: expired leases in queues without workers, finished messages and runs after their retention, and
+-- expired dedupe keys. At most p_limit of each kind and queue; o_more means that there is more left. It skips locked rows. In a
+-- database of another environment than p_environment, it does nothing.
 CREATE OR REPLACE FUNCTION "millrace"."sweep_queues"(
   p_limit integer,
   p_environment text,
@@ -70,7 +70,8 @@ BEGIN
     SELECT o.ctid FROM "millrace"."dedupe_tenants" o WHERE o.expires_at <= v_now ORDER BY o.expires_at LIMIT p_limit FOR UPDATE SKIP LOCKED));
   GET DIAGNOSTICS v_count = ROW_COUNT;
   o_more := o_more OR v_count >= p_limit;
-  DELETE FROM "millrace"."paces" p WHERE p.next_at < v_now - interval '1 minute';
+  DELETE FROM "millrace"."paces" p WHERE p.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."paces" o WHERE o.next_at < v_now - interval '1 minute' FOR UPDATE SKIP LOCKED));
   -- take_blocked leaves these when the last blocked messages of a key go in another way
   DELETE FROM "millrace"."blocked_priorities" p WHERE p.ctid = ANY (ARRAY(
     SELECT o.ctid FROM "millrace"."queues" q CROSS JOIN LATERAL (
