@@ -4,12 +4,13 @@
 -- `blocked`, which removes it from the index that claims use (admit_in_key_order). When a message is settled,
 -- buried or returned, the next one with its key is released (release_keys).
 --
--- Both happen with the key's lock, which is held until commit. A claim only tries to get the lock, and skips a key
--- that somebody else is working on. Settling waits for it, but only a short claim, or another call that settles the
--- same message, can hold it.
+-- Both happen with the key's lock, which is held until commit. A claim only tries to get the lock, and skips a key that somebody else
+-- is working on. Settling waits for it: see docs/contributing/locks.md.
 --
 -- This is always true: while no message of a key is leased, the first one isn't blocked. With a key_concurrency above 1,
 -- admit_beside_others has another rule.
+--
+-- Keys are never empty and have no control characters, so '' and names that begin with a line break serve for other locks.
 CREATE OR REPLACE FUNCTION "millrace"."key_lock"(p_queue_id integer, p_key text) RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
 RETURN pg_catalog.hashtextextended(

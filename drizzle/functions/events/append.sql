@@ -1,6 +1,7 @@
 -- Appends events to a stream, in the caller's transaction. The stream is created with its first event. The arrays
 -- are parallel, with one element per event. With an idempotency key, a repeated call within 24 hours returns the
--- offsets of the first call (o_replayed), or raises MR002 if the content hash differs. If all events have one tenant, the key is that tenant's own.
+-- offsets of the first call (o_replayed), or raises MR002 if the content hash differs. If all events have one tenant, the key is that
+-- tenant's own. It wakes nobody, so the caller calls wake_stream.
 --
 -- Without an idempotency key, p_content_hash is the events' origin: see assert_origin. An argument of its own would make
 -- this another function, without the grants that roles have on it.

@@ -1,4 +1,4 @@
--- Returns the number of a stream. Creates it if needed.
+-- Returns the number of a stream. Creates it if needed. If an open transaction is creating it, this waits for that.
 CREATE OR REPLACE FUNCTION "millrace"."ensure_stream"(p_name text) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -1,5 +1,8 @@
 -- Gives its options to an undecided run, which the caller has locked. It is sent again, and keeps its id. It is cancelled if it
 -- turns out to be a duplicate, or if p_choice is null, which skips its event.
+--
+-- Its send and its cancellation can wait while the caller holds the run: see the cycles in docs/contributing/locks.md. It releases the
+-- old key last, whose lock settle_early_runs has got beforehand.
 CREATE OR REPLACE FUNCTION "millrace"."apply_run_options"(p_run "millrace"."messages", p_choice jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

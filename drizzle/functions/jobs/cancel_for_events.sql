@@ -1,6 +1,6 @@
 -- The part of route_chosen for cancelling events (J7). Offsets are in order across streams, so they say which event was
 -- earlier. For a run that was sent, the database's clock does. Earlier events that have no run yet find a row in
--- `cancellations`.
+-- `cancellations`. route_chosen has only locked the job's triggers so far, so this may wait for busy runs.
 CREATE OR REPLACE FUNCTION "millrace"."cancel_for_events"(p_queue_id integer, p_routing text, p_pages jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

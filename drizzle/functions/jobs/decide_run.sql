@@ -1,5 +1,6 @@
--- Gives its options to a run that was created without them (J6), if its lease is still the given one. See apply_run_options.
--- An early run waits for settle_early_runs instead, because earlier events may change what becomes of it.
+-- Gives its options to a run that was created without them (J6), if its lease is still the given one. See apply_run_options. An early
+-- run waits for settle_early_runs instead, because earlier events may change what becomes of it. Its lease then ends without
+-- await_commits, because its handler hasn't started, and without release_keys, because the run is claimed again in 250 ms.
 CREATE OR REPLACE FUNCTION "millrace"."decide_run"(p_id bigint, p_lease uuid, p_choice jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

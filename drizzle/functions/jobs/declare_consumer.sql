@@ -1,4 +1,7 @@
 -- The part of declare_job for a consumer that Millrace runs. It continues at the offset that is saved under its name, or begins at 0.
+--
+-- declare_triggers has stored and locked its one trigger. Locking the offset after that is against the usual order. But it only
+-- happens while `batches` is null, and then watch_consumer doesn't lock the trigger.
 CREATE OR REPLACE FUNCTION "millrace"."declare_consumer"(p_queue_id integer, p_job jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

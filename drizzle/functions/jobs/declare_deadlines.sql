@@ -1,5 +1,6 @@
 -- Stores `startWithinMs` and `finishWithinMs` of a job (R16). Its runs keep the deadlines that they have, unless the option is
--- gone. If `startWithinMs` is new, the runs that wait for their start get it too, because a deployment can send them first.
+-- gone. If `startWithinMs` is new, the runs that wait for their start get it too, because a deployment can send them first. It skips
+-- runs that are locked, so that a deploy waits for none.
 CREATE OR REPLACE FUNCTION "millrace"."declare_deadlines"(p_queue_id integer, p_job jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit) AS $$

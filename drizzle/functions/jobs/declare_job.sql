@@ -1,6 +1,9 @@
 -- Stores a job: the limits of its queue, its schedule and its triggers. It never changes whether they are paused. A job that
 -- was retired less than a day ago continues where it was, so that a rollback loses no runs.
 --
+-- It is a part of apply_declarations, so `deployments` and all shared limits are locked. It doesn't check p_job, which the app has
+-- built.
+--
 -- @param p_cron_at when its cron is due next
 -- @param p_since a new trigger gets the events from this time on
 CREATE OR REPLACE FUNCTION "millrace"."declare_job"(

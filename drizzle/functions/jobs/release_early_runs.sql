@@ -1,5 +1,6 @@
 -- Ends the early runs' wait for settle_early_runs, when their trigger will never call it. The caller has locked the trigger.
--- Their events count as routed, and decide_run gives them their options.
+-- Their events count as routed, and decide_run gives them their options. It waits for those of p_unwanted that are busy, because they
+-- would otherwise run under both names.
 --
 -- @param p_unwanted runs to cancel instead. Their events still wait
 CREATE OR REPLACE FUNCTION "millrace"."release_early_runs"(p_trigger "millrace"."job_triggers", p_unwanted bigint[]) RETURNS void

@@ -1,5 +1,6 @@
 -- Takes the unreported failures of a job, starts its next pause, and returns the data of their event. The pauses are 1, 5,
--- 25 and then 60 minutes. They start again once an hour has passed without a pause.
+-- 25 and then 60 minutes. They start again once an hour has passed without a pause. The caller has the lock of publish_alerts, and has
+-- seen that there are some.
 CREATE OR REPLACE FUNCTION "millrace"."report_failures"(p_queue_id integer) RETURNS json
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) SET enable_nestloop = on AS $$

@@ -1,5 +1,5 @@
 -- Returns the data of an event for each job that is stalled now, and was a minute ago. One look isn't enough: a run that has
--- just woken up counts from when it was sent. A job gets at most one such event in an hour.
+-- just woken up counts from when it was sent. A job gets at most one such event in an hour. The caller has the lock of publish_alerts.
 CREATE OR REPLACE FUNCTION "millrace"."report_stalls"() RETURNS SETOF json
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) SET enable_nestloop = on AS $$

@@ -1,5 +1,6 @@
 -- Stops the crons and triggers of the jobs that no current deployment declares. It only deletes the rows that list
--- the sources of replaced deployments. Formats pass to the deployments that still have them.
+-- the sources of replaced deployments. Formats pass to the deployments that still have them. A consumer's messages all go together, so
+-- no key is left to release.
 --
 -- @param p_deployment_id a deployment that ends without a successor
 CREATE OR REPLACE FUNCTION "millrace"."retire_jobs"(p_deployment_id integer DEFAULT NULL) RETURNS void

@@ -1,5 +1,5 @@
 -- The part of route_chosen for the events that start_early has had. Their runs get the options that were chosen now, or are
--- cancelled. Returns the choices that are left for start_chosen_runs.
+-- cancelled. Returns the choices that are left for start_chosen_runs. The caller has locked the trigger.
 --
 -- It only waits for a run to cancel it: the transaction that has signalled one may need the trigger next. decide_run
 -- gives a busy run its options, like one that `runOptions` has failed for.

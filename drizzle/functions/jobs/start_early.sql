@@ -5,6 +5,8 @@
 -- without its dedupe key, and locate_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
 -- run that it is a duplicate of, or else null.
 --
+-- It only cancels early runs. It may hold others by then, so it doesn't wait, and leaves a busy one to settle_early_runs.
+--
 -- @param p_choices in order: see `EarlyChoice` in src/work/jobs/early-runs.ts
 CREATE OR REPLACE FUNCTION "millrace"."start_early"(p_job text, p_routing text, p_choices jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

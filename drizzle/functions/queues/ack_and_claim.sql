@@ -2,6 +2,8 @@
 -- row only has o_held, the result of ack_messages. The others are those of claim_messages. p_keys are the keys of the
 -- acknowledged messages: if the claim takes the next message of each, and leaves no place of the queue's
 -- concurrency that a message waits for, nobody is woken.
+--
+-- It claims with the locks of the acknowledgement. So it only tries shared limits, and claims nothing if one is busy.
 CREATE OR REPLACE FUNCTION "millrace"."ack_and_claim"(
   p_queue text,
   p_limit integer,
@@ -47,7 +49,6 @@ BEGIN
   PERFORM set_config('millrace.claims_next', CASE WHEN v_ordered THEN 'on' ELSE 'off' END, true);
   o_held := "millrace"."ack_messages"(p_queue, p_ids, p_leases);
   RETURN NEXT;
-  -- it has locks by now, so it must not wait for shared limits
   IF NOT v_has_limits OR "millrace"."lock_limits"(v_queue_id, false) THEN
     RETURN QUERY SELECT l.*, NULL::bigint[] FROM "millrace"."claim_messages"(
       p_queue, p_limit, p_types, p_lease_ms, p_environment, p_ahead_ms, p_target_version, p_can_start, p_worker) l;

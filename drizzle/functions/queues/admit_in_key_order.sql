@@ -1,6 +1,6 @@
 -- Of the messages that a claim has locked, returns those that can be claimed now. The others are marked as blocked,
 -- together with further messages of their keys near the front of the queue. If another transaction is working on a
--- key, its messages are left alone.
+-- key, its messages are left alone. It only tries the locks of the keys, and the later phases of the claim rely on those that it gets.
 CREATE OR REPLACE FUNCTION "millrace"."admit_in_key_order"(
   p_queue_id integer,
   p_ids bigint[],

@@ -1,5 +1,6 @@
 -- Moves messages to the dead letters, each with a reason, if their lease is still the given one. Returns the
--- positions (from 1) of those that were moved, and their keys, which the caller has to release.
+-- positions (from 1) of those that were moved, and their keys, which the caller has to release. For runs, it waits for their callers
+-- (finish_runs), so call it before you lock keys.
 CREATE OR REPLACE FUNCTION "millrace"."bury_messages"(
   p_queue_id integer,
   p_ids bigint[],

@@ -25,6 +25,9 @@
 -- provisional (see release_due), except for a single message that starts at once and has more attempts left. o_suspect
 -- says that the worker has to call start_message before it starts the message.
 --
+-- It waits for the locks of shared limits and of the queue, and only tries those of messages and keys. In each round of its loop, the
+-- phases after admit_in_key_order or admit_beside_others rely on both locks for every message in v_ids.
+--
 -- p_worker is the caller's name, which a job's runs show.
 CREATE OR REPLACE FUNCTION "millrace"."claim_messages"(
   p_queue text,

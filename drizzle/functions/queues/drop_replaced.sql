@@ -1,5 +1,6 @@
--- Of the messages that a claim can take, deletes those that were replaced during an earlier attempt (see replace_messages),
--- and returns the others. The caller has the locks of their keys.
+-- Of the messages that a claim can take, deletes those that were replaced during an earlier attempt (see replace_messages), and
+-- returns the others. The claim has locked these messages and their keys, so this doesn't wait for the runs that end with them
+-- (test/work/steps/locked-child.test.ts). It is only called if a message has a stamp, which each gets when it returns from an attempt.
 CREATE OR REPLACE FUNCTION "millrace"."drop_replaced"(p_queue text, p_queue_id integer, p_ids bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Ends a claim that has got p_missing fewer runs than it could have started. If p_has_more, and a shared limit holds them back, the
 -- job waits in line, and o_until is when a process claims again without a wake. o_has_expired: it waits for a lease that has ended.
+-- The caller has the locks of the limits.
 CREATE OR REPLACE FUNCTION "millrace"."end_limited_claim"(
   p_queue_id integer,
   p_has_more boolean,

@@ -1,4 +1,4 @@
--- Returns a queue. Creates it if needed.
+-- Returns a queue. Creates it if needed. If an open transaction is creating it, this waits for that.
 CREATE OR REPLACE FUNCTION "millrace"."ensure_queue"(p_queue text) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off AS $$

@@ -1,5 +1,5 @@
--- Takes the locks of some keys until the end of the transaction, and waits for them. The order is always the same,
--- to avoid deadlocks.
+-- Takes the locks of some keys until the end of the transaction, and waits for them. One call takes them in a fixed order. A second
+-- call in the same transaction can deadlock, unless it has all of its keys already.
 CREATE OR REPLACE FUNCTION "millrace"."lock_keys"(p_queue_id integer, p_keys text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

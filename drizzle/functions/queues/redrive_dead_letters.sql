@@ -1,5 +1,8 @@
 -- Sends dead letters of a queue again, the oldest first, with the same ids and a new set of attempts: those in
 -- p_ids, or all if it is null. A generic plan would compare every dead letter with every id.
+--
+-- For runs, it first waits for their failed callers (lock_callers). It skips dead letters that are locked. It needs no locks of keys,
+-- because the messages return as ready, and claims block those that have to wait.
 CREATE OR REPLACE FUNCTION "millrace"."redrive_dead_letters"(p_queue text, p_ids bigint[], p_limit integer) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (nested_loops) SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$

@@ -1,6 +1,6 @@
 -- Call this after settling messages with these keys in the same transaction. It releases the next ones and wakes
 -- workers. It also wakes them if the next one wasn't blocked, because a claim may have skipped the key in the
--- meantime.
+-- meantime. It waits for their locks, so pass all keys in one call, after finish_runs.
 CREATE OR REPLACE FUNCTION "millrace"."release_keys"(p_queue_id integer, p_keys text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

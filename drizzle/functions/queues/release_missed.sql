@@ -1,4 +1,5 @@
--- Releases the runs of a job that were locked when release_waiter tried to. Returns whether some still are.
+-- Releases the runs of a job that were locked when release_waiter tried to. Returns whether some still are. The caller has the locks
+-- of the job's shared limits, so no other claim deletes these rows.
 CREATE OR REPLACE FUNCTION "millrace"."release_missed"(p_queue_id integer) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,5 @@
--- For messages in the modes `replace` and `debounce`: takes over their dedupe keys, and cancels the messages that had them. The
--- arrays are those of send_messages, which has locked the rows of the keys. Returns the ids for the new messages.
+-- For messages in the modes `replace` and `debounce`: takes over their dedupe keys, and cancels the messages that had them. The arrays
+-- are those of send_messages, and the caller has locked the rows of the keys. Returns the ids for the new messages.
 --
 -- `debounce` spares a message that has started (Q13). In the mode `replace`, one that is running gets a key of its own, which no
 -- sender can use, so that drop_replaced deletes it before another attempt. Writing to its row would make its worker wait for the
@@ -11,7 +11,12 @@
 -- Postgres doesn't keep the order of those who wait for a row. So a call that commits by itself, which `millrace.called_at` shows,
 -- doesn't replace a message that was sent while it waited.
 --
--- "millrace"."param" p_offsets of the events that the messages are for; 0: none. An event never replaces a later one.
+-- It has to wait for a busy run, which would otherwise go on beside its successor. With only dedupe rows held, cancel_runs may do
+-- that. Without a longest wait, `replace` locks nothing else. For v_unstarted, this locks the keys and then the messages itself, so
+-- the cancellation has nothing left to wait for. Never lock a started run in that way: it can be a caller, whose lock comes before
+-- keys. A call with both kinds, or with over 500 messages, does wait with keys held: see the cycles in docs/contributing/locks.md.
+--
+-- @param p_offsets of the events that the messages are for; 0: none. An event never replaces a later one.
 CREATE OR REPLACE FUNCTION "millrace"."replace_messages"(
   p_queue text,
   p_queue_id integer,

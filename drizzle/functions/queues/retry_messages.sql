@@ -1,6 +1,7 @@
 -- Retries messages after the given delay, or after their own backoff: between half of base * factor^(attempt - 1)
 -- and all of it, at most max. A negative delay is the minimum for the backoff. After the last attempt, they become
--- dead letters instead, with the error as the reason. One that was replaced meanwhile has no delay, as in park_run.
+-- dead letters instead, with the error as the reason. One that was replaced meanwhile has no delay, as in park_run. bury_messages gets
+-- all of them, but only those without attempts left still have their lease then.
 CREATE OR REPLACE FUNCTION "millrace"."retry_messages"(
   p_queue text,
   p_ids bigint[],

@@ -6,6 +6,10 @@
 -- positions (from 1) of the messages that were sent; null: all.
 --
 -- In the modes `replace` and `debounce`, a negative dedupe window is the longest wait, from the first of the replaced sends.
+--
+-- It checks no argument: src/work/queues/validate-message.ts and send_text do. It wakes nobody, so the caller has to. Dedupe keys are
+-- all that it waits for in a queue that exists, unless it replaces messages. The upsert also locks the row of a key that it doesn't
+-- take, which take_dedupe_keys and replace_messages rely on.
 CREATE OR REPLACE FUNCTION "millrace"."send_messages"(
   p_queue text,
   p_data text[],

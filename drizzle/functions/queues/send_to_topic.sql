@@ -1,5 +1,5 @@
 -- Sends messages to every queue that is bound to a topic, in the caller's transaction. If no queue is bound, it
--- sends nothing. A dedupe key applies to each queue separately.
+-- sends nothing. A dedupe key applies to each queue separately. The caller wakes o_queue_ids.
 CREATE OR REPLACE FUNCTION "millrace"."send_to_topic"(
   p_topic text,
   p_data text[],

@@ -1,4 +1,5 @@
--- The part of sweep_queues for the messages and runs of one queue. It relies on its caller's planner settings.
+-- The part of sweep_queues for the messages and runs of one queue. It relies on its caller's planner settings. It gives up on a lock
+-- that it can't skip, and a repeat of sweep_queues then goes on without the queue (D6).
 CREATE OR REPLACE FUNCTION "millrace"."sweep_queue"(
   p_queue_id integer, p_limit integer, OUT o_released bigint, OUT o_died bigint, OUT o_removed bigint, OUT o_more boolean)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

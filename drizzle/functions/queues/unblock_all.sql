@@ -1,4 +1,5 @@
--- Releases the blocked messages of a queue whose rules for keys have changed. The next claims block those that still have to wait.
+-- Releases the blocked messages of a queue whose rules for keys have changed. The next claims block those that still have to wait. It
+-- needs no locks of keys, because releasing too many does no harm.
 CREATE OR REPLACE FUNCTION "millrace"."unblock_all"(p_queue_id integer) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

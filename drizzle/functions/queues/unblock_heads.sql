@@ -1,5 +1,7 @@
--- Releases the first message of each key that has no leased message. Where keys have no order, it releases as many
--- as can still be leased, by priority; with a key's start limit or shared limit, at most one for each time that the key is given. The caller holds the locks of the keys.
+-- Releases the first message of each key that has no leased message. Where keys have no order, it releases as many as can still be
+-- leased, by priority; with a key's start limit or shared limit, at most one for each time that the key is given. The caller holds the
+-- locks of the keys, and this waits for the blocked messages. Only src/work/queues/update-message.ts calls it without, for a key
+-- without an order, where claims block again what is too much.
 CREATE OR REPLACE FUNCTION "millrace"."unblock_heads"(p_queue_id integer, p_keys text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,6 +1,6 @@
 -- Deletes events that the caller has locked, and returns how many. Each reader that hasn't read some gets them as `missed` (U3), and
 -- the operator gets an alert: once until the reader moves, and at most once an hour. p_offsets is in order, and p_tenants has their
--- tenants.
+-- tenants. It waits for the stream's row and its retention lock, which expire_events has already.
 --
 -- Agents are told, too. If an agent's oldest event is being retried, the agent has already passed it, and is told before its next event.
 CREATE OR REPLACE FUNCTION "millrace"."delete_events"(p_stream_id integer, p_offsets bigint[], p_tenants text[]) RETURNS integer

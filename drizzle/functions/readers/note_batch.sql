@@ -1,5 +1,6 @@
 -- Stores why a consumer that Millrace runs doesn't get on, or without p_failure, that it does again. After p_max_attempts, it alerts
--- once. The message never runs out of attempts, so the consumer continues when its code is fixed.
+-- once. The message never runs out of attempts, so the consumer continues when its code is fixed. It locks the trigger before the
+-- message, as whoever moves the consumer does.
 --
 -- Returns false if that is out of date: the lease is lost, or somebody has moved the consumer since p_place was read.
 --

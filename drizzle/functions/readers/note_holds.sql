@@ -1,5 +1,6 @@
 -- Returns those of some expired events that retention has to keep, and notes for whom. It reads the events and the readers' places
--- in one snapshot, so release_holds notices every later change.
+-- in one snapshot, so release_holds notices every later change. The caller has the stream's retention lock, so the order of the rows
+-- doesn't matter.
 --
 -- @param p_bytes the average size of these events
 CREATE OR REPLACE FUNCTION "millrace"."note_holds"(p_stream_id integer, p_offsets bigint[], p_tenants text[], p_bytes bigint)

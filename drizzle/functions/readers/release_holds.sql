@@ -1,5 +1,5 @@
 -- Returns the ranges of a stream in which a reader may no longer hold what it held, and forgets those holds. Checking the ranges again
--- notes the ones that remain.
+-- notes the ones that remain. The caller has the stream's retention lock.
 CREATE OR REPLACE FUNCTION "millrace"."release_holds"(p_stream_id integer) RETURNS int8multirange
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) SET enable_nestloop = on AS $$

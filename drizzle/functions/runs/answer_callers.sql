@@ -1,4 +1,5 @@
--- Passes the outcomes of runs that have ended to the steps that called them (R4, R17).
+-- Passes the outcomes of runs that have ended to the steps that called them (R4, R17). It reads them from `runs`. It waits for
+-- fan-outs and then for callers, each by id. try_cancel takes these locks beforehand, so keep callers_of in step with it.
 CREATE OR REPLACE FUNCTION "millrace"."answer_callers"(p_ids bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

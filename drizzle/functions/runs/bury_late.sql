@@ -1,5 +1,6 @@
 -- Of runs that are about to be cancelled for their `finishWithinMs`, gives a dead letter to those that were failing, or that have
--- called a run that was (R16). So they are in the groups of failures, and can be retried. Returns their ids; null: there are none.
+-- called a run that was (R16). So they are in the groups of failures, and can be retried. Returns their ids; null: there are none. The
+-- caller has locked their messages, and deletes them afterwards.
 CREATE OR REPLACE FUNCTION "millrace"."bury_late"(p_ids bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Records that runs of a job have become dead letters. p_deadlines and p_once are parallel to p_ids: the end of each run's
--- `finishWithinMs`, and whether its worker has started it with `atMostOnce`.
+-- `finishWithinMs`, and whether its worker has started it with `atMostOnce`. bury_messages has deleted their messages and inserted
+-- their dead letters in this transaction, so they are locked.
 CREATE OR REPLACE FUNCTION "millrace"."bury_runs"(p_queue_id integer, p_ids bigint[], p_deadlines timestamptz[], p_once boolean[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,6 +1,8 @@
 -- For a run that was just parked: cancels the called runs that can never start, because they are in an ordered key behind a run that
 -- waits for them (J12). That fails the steps that have called them. Whichever run closes such a circle is parked last, so nobody else
 -- has to look. A caller that also waits for a time, a signal or another call may end without the answer, so it closes none.
+--
+-- save_steps has locked the run and its key, so this only tries other locks.
 CREATE OR REPLACE FUNCTION "millrace"."cancel_circular_calls"(p_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) SET enable_nestloop = on AS $$

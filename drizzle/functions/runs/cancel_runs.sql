@@ -1,8 +1,8 @@
 -- Cancels runs of any jobs and in any state, with their called_runs (R5, R14, R15). Every cancellation goes through this.
 -- Returns those of p_ids that it has cancelled, or whose called runs it has: see try_cancel. It closes those that have failed (R25).
 --
--- Workers, senders and signals lock runs and keys in several orders. So it never waits for a lock while it has others, and
--- causes no deadlock, unless its caller has some. Such a caller passes p_wait = false, which skips the runs that are busy.
+-- It never waits for a run or a key while it has others. So a caller may hold triggers and dedupe rows, which come before those
+-- (docs/contributing/locks.md). One that holds other messages or keys passes p_wait = false, which skips the runs that are busy.
 --
 -- @param p_reason the error of the runs; null: none
 -- @param p_called also the runs of their `step.call`s

@@ -1,5 +1,5 @@
 -- For the worker of a run whose time seems to be up: cancels it, if the database's clock agrees (R16). Returns the milliseconds
--- that are left; 0: the run has ended; null: it has no deadline.
+-- that are left; 0: the run has ended; null: it has no deadline. It is a statement of its own, so it may wait.
 CREATE OR REPLACE FUNCTION "millrace"."check_deadline"(p_id bigint) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Of the runs that a claim can take, cancels those that are past their deadline, and returns the others (R16). With p_finishes,
--- the claim gives them a deadline for their end, which whoever calls cancel_overdue has to learn of.
+-- the claim gives them a deadline for their end, which whoever calls cancel_overdue has to learn of. The claim has locked these runs
+-- and their keys, so this doesn't wait for the runs that end with them (test/work/steps/locked-child.test.ts).
 CREATE OR REPLACE FUNCTION "millrace"."drop_late"(p_queue_id integer, p_ids bigint[], p_finishes boolean) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

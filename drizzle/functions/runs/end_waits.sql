@@ -1,6 +1,6 @@
 -- Ends the sleeps and timeouts of a run that are due, in the order of their times. Call it before another step of the run
 -- ends, so that positions follow the database's clock even if no worker was there. It also gives a position
--- to the steps of commit_step.
+-- to the steps of commit_step. The caller has locked the run.
 CREATE OR REPLACE FUNCTION "millrace"."end_waits"(p_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

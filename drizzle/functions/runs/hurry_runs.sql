@@ -1,5 +1,6 @@
 -- Ends the pause before the next attempt of runs and their steps (R7), and returns how many runs that were. One that only waits
--- for a rate limit goes on waiting. Of several runs, it skips those that somebody has locked.
+-- for a rate limit goes on waiting. Of several runs, it skips those that somebody has locked. The caller ensures that they are runs of
+-- p_job, whose workers it wakes.
 CREATE OR REPLACE FUNCTION "millrace"."hurry_runs"(p_job text, p_ids bigint[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Records the outcomes of those runs that are children of fan-outs, and starts the next ones. Returns the fan-outs whose steps
--- end now. It doesn't touch their parents, so it costs the same for any number of inputs.
+-- end now. It doesn't touch their parents, so it costs the same for any number of inputs. It reads the outcomes from `runs`, and waits
+-- for the fan-outs in the order of their ids.
 CREATE OR REPLACE FUNCTION "millrace"."note_children"(p_ids bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Ends the lease of a run until the first of the steps p_names is due, and gives its attempt back (R6). If none has a
--- time, the message is delayed without one. Returns its key, which the caller has to release.
+-- time, the message is delayed without one. Returns its key, which the caller has to release. save_steps has locked the message, and
+-- checked its lease.
 --
 -- A run that was replaced meanwhile doesn't wait, or it would keep its key from the newer one: the next claim cancels it.
 CREATE OR REPLACE FUNCTION "millrace"."park_run"(p_id bigint, p_names text[]) RETURNS text

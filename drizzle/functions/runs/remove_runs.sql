@@ -1,5 +1,6 @@
--- Deletes runs that have ended, with their steps, entries and dead letters. Returns how many. It skips those that are
--- just being retried, or get a copy of their event's data.
+-- Deletes runs that have no message, with their steps, entries and dead letters. Returns how many. They have ended, except those of
+-- replace_messages, which haven't started. It skips those that are locked: they are just being retried, or get a copy of their event's
+-- data.
 CREATE OR REPLACE FUNCTION "millrace"."remove_runs"(p_ids bigint[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,6 +1,9 @@
 -- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
 -- started another step after it, because that step may have undone earlier ones. A run of bury_late also continues at the
 -- steps that were being retried. Fan-outs that the end of their run has stopped go on.
+--
+-- redrive_dead_letters has locked their failed callers, and inserted their messages in this transaction. This goes on downwards, and
+-- only waits for the called run of a step that has failed. That run doesn't wait for its caller when it ends.
 CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,6 +1,6 @@
 -- Continues a `callMany` that has failed or was stopped, for a retry of its run (R7). Children that have succeeded stay, those
 -- that have failed continue, and those that were cancelled or removed are sent again. With `allSettled`, one that is still open
--- was only held up by its run's failure, and keeps all outcomes.
+-- was only held up by its run's failure, and keeps all outcomes. reopen_runs has locked the run and its fan-outs.
 CREATE OR REPLACE FUNCTION "millrace"."resume_fan_out"(p_id bigint, p_name text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,5 @@
 -- Retries a failed run, which forgets its steps_from p_name (R27). If that step itself hasn't succeeded, it continues as in any
--- retry, so a called run keeps its work. Returns `retried`, `notFailed` or `noStep`.
+-- retry, so a called run keeps its work. Returns `retried`, `notFailed` or `noStep`. The caller ensures that it is a run of p_job.
 CREATE OR REPLACE FUNCTION "millrace"."retry_from_step"(p_job text, p_id bigint, p_name text) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

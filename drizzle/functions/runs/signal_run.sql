@@ -1,4 +1,5 @@
--- Sends a signal to a run. Returns a SignalOutcome: see src/base/api/run.ts.
+-- Sends a signal to a run. Returns a SignalOutcome: see src/base/api/run.ts. p_id is null if the caller has found no run. It only
+-- locks the run's message, which a user's transaction then keeps.
 CREATE OR REPLACE FUNCTION "millrace"."signal_run"(p_id bigint, p_name text, p_value json) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,4 +1,5 @@
--- Starts the run that a step calls, unless it has one. p_message is a ReadyMessage (src/work/queues/validate-message.ts).
+-- Starts the run that a step calls, unless it has one. p_message is a ReadyMessage (src/work/queues/validate-message.ts). save_steps
+-- has locked the calling run, and saved the step. A called run has no dedupe key, so the send waits for no other.
 CREATE OR REPLACE FUNCTION "millrace"."start_call"(p_id bigint, p_name text, p_job text, p_message json) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
