@@ -21,7 +21,7 @@ const notCommands = new Set([
   `${blank} ${blank} ${blank}`,
 ])
 /** These stay running, or need more than a server: a project, a forwarder, a provider or a second database. */
-const onlyParsed = /^(dev|serve|forward|ring|init|vercel-queue|doctor https|webhooks seek .*--database)/
+const onlyParsed = /^(dev|serve|forward|ring|init|vercel-queue|doctor https)/
 
 /** What stands for a blank, by the name of the argument or option. Any other gets `1`, which is a name and an id. */
 const values: Record<string, string> = {

@@ -99,7 +99,7 @@ function coreHandlers(options: AppOptions, gate: Gate): Handlers<typeof coreRout
 /** Each route asks the gate anyway. But the middleware of a given gate may do more, such as log the response. */
 function aroundRoutes(gate: Gate): MiddlewareHandler {
   return (c, next) =>
-    typeof findRoute(c.req.method, c.req.path)?.route.callers === 'object' ? passGate(c, gate, next) : next()
+    typeof findRoute(c.req.method, c.req.path)?.callers === 'object' ? passGate(c, gate, next) : next()
 }
 
 /**

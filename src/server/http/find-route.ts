@@ -2,14 +2,6 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { methodAndPath, type Route } from '../../base/api/routes/route.ts'
 import { routes, type RouteName } from '../../base/api/routes/routes.ts'
 
-/** The route of a request. */
-export interface FoundRoute {
-  name: RouteName
-  route: Route
-  /** The path parameters, still percent-encoded. */
-  params: Record<string, string>
-}
-
 /** Built for the first request, so that it adds nothing to a cold start. */
 let router: TrieRouter<RouteName> | undefined
 
@@ -20,7 +12,7 @@ function createRouter(): TrieRouter<RouteName> {
 }
 
 /** Finds the declaration of a request before it reaches a handler; undefined: there is none. */
-export function findRoute(method: string, path: string): FoundRoute | undefined {
+export function findRoute(method: string, path: string): Route | undefined {
   const [[match]] = (router ??= createRouter()).match(method === 'HEAD' ? 'GET' : method, path)
-  return match && { name: match[0], route: routes[match[0]], params: match[1] as FoundRoute['params'] }
+  return match && routes[match[0]]
 }

@@ -1,6 +1,5 @@
 import { getTableColumns, getTableName, sql } from 'drizzle-orm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { continueOffsets } from '../../../src/events/streams/continue-offsets.ts'
 import { adoptEnvironment } from '../../../src/postgres/db/adopt-environment.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'
@@ -35,8 +34,8 @@ let before: Content
 beforeEach(async () => {
   database = await createMigratedDatabase()
   store = createMillrace({ db: createNodePostgresDb({ url: database.url }) })
-  // it is a copy of a template, which a process would notice at its start
-  await continueOffsets(store.db)
+  // makes it an original: `ancestry` still names the template that it was copied from
+  await store.db.drizzle.execute('update millrace.installation set id = id')
   await fillShared(store)
   await fillTenant(store, 'globex')
   withoutAcme = await contentOf(store.db)

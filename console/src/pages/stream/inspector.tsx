@@ -3,7 +3,7 @@ import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import IconX from '@tabler/icons-react/icons/IconX'
 import { useState, type ReactNode } from 'react'
-import { client, shownDatabase, type StoredEvent } from '../../api.ts'
+import { client, type StoredEvent } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Copy } from '../../parts/copy.tsx'
 import { count, fullTime } from '../../parts/format.ts'
@@ -136,7 +136,7 @@ function Facts({ stream, event }: { stream: string; event: StoredEvent }) {
         </div>
         <Json text={dataText} exact={view === 'exact'} />
       </section>
-      {shownDatabase === undefined && <EventRuns stream={stream} offset={offset} />}
+      <EventRuns stream={stream} offset={offset} />
       {may('manage') && <EventDeliveries stream={stream} offset={offset} />}
       <Hidden what="Deliveries" needs={['manage']} />
     </>

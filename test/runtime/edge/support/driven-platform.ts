@@ -148,7 +148,7 @@ export class DrivenPlatform implements Surroundings {
     })
   }
 
-  /** The home database, as a process reaches it. */
+  /** The database, as a process reaches it. */
   connect(process: DrivenProcess): Db {
     return process.connect(this.#database)
   }
