@@ -35,7 +35,7 @@ BEGIN
     IF o_through IS NOT NULL THEN
       o_after := v_last;
       -- a move leaves the sequence behind, but loses none of the events that readers have passed
-      UPDATE "millrace"."installation" SET gap_through = o_through, gap_at = clock_timestamp(),
+      UPDATE "millrace"."installation" SET gap_through = o_through,
         gap_after = greatest(o_after, (SELECT max(h.horizon) FROM "millrace"."horizon_marks" h),
           (SELECT max((SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id)) FROM "millrace"."streams" s)),
         server_history = CASE WHEN server_history IS NOT NULL THEN v_history END

@@ -60,9 +60,6 @@ export interface HmacSettings {
   typeField?: string
 }
 
-/** See {@link SourceSettings.typeVersion}. */
-export type TypeVersion = 1 | 2
-
 /** The settings of a source that aren't secret. */
 export interface SourceSettings {
   /**
@@ -87,6 +84,19 @@ export interface SourceSettings {
    * counts too. Changing a source's name or stream forgets its ids. Older events that you resend by hand, as Paddle
    * and Svix allow, are stored again. Meta and Vercel sign no time, so their requests can be replayed after the 32
    * days.
+   *
+   * **Types of Twilio and Meta.** The same kind of event has the same type on every channel. A batch stays one event, so go
+   * through all its entries.
+   *
+   * | request | type |
+   * | --- | --- |
+   * | Twilio: an incoming message | `message.received` |
+   * | Twilio: a receipt for SMS or WhatsApp | `message.STATUS`, such as `message.delivered` or `message.undelivered` |
+   * | Twilio: a recording or a transcription | `recording.completed`, `transcription.completed` |
+   * | Twilio: a conference or a video room | `conference.participant-join`, `video.room-ended` |
+   * | Twilio: Event Streams | the `type` of the first event |
+   * | Meta: a message, or a batch that has one | `messages` |
+   * | Meta: anything else | the field that you have subscribed to, such as `message_echoes` or `standby` |
    *
    * **Requests.**
    *
@@ -124,24 +134,6 @@ export interface SourceSettings {
   hmac?: HmacSettings | null | undefined
   /** For Standard Webhooks with v2a signatures: the id that the sender gave you with its public key. */
   endpointId?: string | null | undefined
-  /**
-   * How the events of Twilio and Meta get their types. Version 2 gives the same kind of event the same type on every
-   * channel. An existing source keeps its version unless you set one. Default: 2.
-   *
-   * | request | version 2 | version 1 |
-   * | --- | --- | --- |
-   * | Twilio: a receipt for WhatsApp | `message.delivered`, `message.read`, as for SMS | `DELIVERED`, `READ` |
-   * | Twilio: a recording or a transcription | `recording.completed`, `transcription.completed` | the call's type or `received` |
-   * | Twilio: a conference or a video room | `conference.participant-join`, `video.room-ended` | the call's type or `received` |
-   * | Twilio: Event Streams | the `type` of the first event | `received` |
-   * | Meta: a message on Messenger or Instagram | `messages`, as for WhatsApp | `page`, `instagram` |
-   * | Meta: anything else on Messenger or Instagram | Messenger's field: `message_echoes`, `standby`, … | `page`, `instagram` |
-   * | Meta: a batch with a message after other things | `messages` | that of the first change |
-   *
-   * A batch stays one event, so go through all its entries. A receipt from Twilio has the type `message.STATUS`, such
-   * as `message.undelivered`. `message.*` also matches incoming messages, which are `message.received`.
-   */
-  typeVersion?: TypeVersion | null | undefined
 }
 
 /** What a source verifies requests with. */
@@ -187,7 +179,6 @@ export interface Source {
   tenant: string | null
   hmac: HmacSettings | null
   endpointId: string | null
-  typeVersion: TypeVersion
   /** It comes from `app.source`, and can only be changed there. */
   declared: boolean
   /** Up to five, newest first, from the last thousand events of its stream. */
@@ -197,13 +188,7 @@ export interface Source {
 }
 
 /** The checked settings of a source, with their defaults. */
-export interface SourceDefinition extends Omit<
-  Source,
-  'declared' | 'lastEvents' | 'rejections' | 'typeVersion'
-> {
-  /** Null: the database decides. */
-  typeVersion?: TypeVersion | null
-}
+export type SourceDefinition = Omit<Source, 'declared' | 'lastEvents' | 'rejections'>
 
 /** A source as a server returns it. */
 export interface ServedSource extends Source {
@@ -213,8 +198,6 @@ export interface ServedSource extends Source {
 
 const short: Schema<string> = { ...text, maxLength: 128 }
 const secret: Schema<string> = { ...text, maxLength: 1024 }
-
-const typeVersion = { ...integer, minimum: 1, maximum: 2 } as Schema<TypeVersion>
 
 const hmacSettings: Schema<HmacSettings> = body({
   header: short,
@@ -237,7 +220,6 @@ const settings = {
   'tenant?': orNull(text),
   'hmac?': orNull(hmacSettings),
   'endpointId?': orNull(text),
-  'typeVersion?': orNull(typeVersion),
 }
 
 export const sourceSettings: Schema<SourceSettings> = body(settings)
@@ -258,7 +240,6 @@ export const servedSource = {
   tenant: orNull(text),
   hmac: orNull(hmacSettings),
   endpointId: orNull(text),
-  typeVersion,
   declared: boolean,
   lastEvents: list(object({ offset: integer, type: text, publishedAt: time })),
   rejections: list(object({ reason: text, detail: text, count: integer, lastAt: time })),

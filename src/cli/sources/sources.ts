@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { providerNames, type SourceInput, type TypeVersion } from '../../base/api/source.ts'
+import { providerNames, type SourceInput } from '../../base/api/source.ts'
 import type { Cli } from '../io.ts'
 import { json, oneOf } from '../options.ts'
 import { cell, count, serverCommand, type Call } from '../server-command.ts'
@@ -26,11 +26,6 @@ export function addSources(program: Command, cli: Cli): void {
     .option('--verify-token <token>', 'for Meta: the token that you enter there')
     .option('--stream <stream>', "where its events go (default: the source's name)")
     .option('--tenant <tenant>', 'the customer who has its secret, and the tenant of its events')
-    .option(
-      '--type-version <version>',
-      "how the events of Twilio and Meta get their types: 1, 2 (default: the source's own, or 2)",
-      oneOf('1', '2'),
-    )
   serverCommand(sources, cli, 'list', listAll).description('List the sources, with their addresses.')
   serverCommand(sources, cli, 'show <name>', async ({ client, options, show }, name: string) =>
     show(await client.sources.get(name, options)),
@@ -64,17 +59,15 @@ function withSigning(command: Command): Command {
     )
 }
 
-type PutFlags = Omit<SourceInput, 'typeVersion'> & {
+type PutFlags = SourceInput & {
   secret: string
   previousSecret?: string
-  typeVersion?: '1' | '2'
 }
 
 async function put({ client, options, flags, done, style }: Call<PutFlags>, name: string): Promise<void> {
-  const { previousSecret, typeVersion: version, ...input } = flags
-  const typeVersion = version && (Number(version) as TypeVersion)
+  const { previousSecret, ...input } = flags
   const secret = previousSecret === undefined ? input.secret : [input.secret, previousSecret]
-  const source = await client.sources.put(name, { ...input, secret, typeVersion }, options)
+  const source = await client.sources.put(name, { ...input, secret }, options)
   done(source, `put ${style.bold(name)}: give the provider the address ${cell(source.url)}`)
 }
 

@@ -30,7 +30,6 @@ export function installationTables(schema: PgSchema) {
        */
       gapAfter: bigint('gap_after', { mode: 'number' }),
       gapThrough: bigint('gap_through', { mode: 'number' }),
-      gapAt: timestamptz('gap_at'),
       /** The last offset when the database was upgraded from format 1; 0: it wasn't. See `messageIds`. */
       format1Through: bigint('format_1_through', { mode: 'number' }).notNull().default(0),
       createdAt: timestamptz('created_at')

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { bigint, index, integer, primaryKey, text, uuid, type PgSchema } from 'drizzle-orm/pg-core'
+import { bigint, index, primaryKey, text, uuid, type PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson } from './column-types.ts'
 
 /** Sources of inbound webhooks. The ids of their events are in `publish_keys`: see append_received.sql. */
@@ -14,8 +14,6 @@ export function sourceTables(schema: PgSchema) {
       tenant: text('tenant'),
       hmac: verbatimJson('hmac'),
       endpointId: text('endpoint_id'),
-      /** How its events get their types: see src/webhooks/inbound/event-types.ts. */
-      typeVersion: integer('type_version').notNull().default(1),
       /** Its secrets as JSON, encrypted if there is a master key; null: it is declared in code, which has them. */
       sealed: text('sealed'),
       /** Changes with the settings, so that a process can't store events by outdated ones. */

@@ -15,15 +15,15 @@ import { separators } from './schemes/hmac.ts'
 /** @throws INVALID_NAME, INVALID_INPUT */
 export function defineSource(name: string, settings: SourceSettings): SourceDefinition {
   assertSharedName('source', name)
+  assertNoTypeVersion(settings)
   const {
     provider,
     stream,
     tenant = null,
     hmac = null,
     endpointId = null,
-    typeVersion = null,
   } = parseBody(sourceSettings, settings)
-  const definition = { name, provider, stream: stream ?? name, tenant, hmac, endpointId, typeVersion }
+  const definition = { name, provider, stream: stream ?? name, tenant, hmac, endpointId }
   assertSharedName('stream', definition.stream)
   if (tenant !== null) assertTenant(tenant)
   if ((provider === 'hmac') !== (hmac !== null))
@@ -33,6 +33,15 @@ export function defineSource(name: string, settings: SourceSettings): SourceDefi
   if (endpointId !== null && providerOf(definition).scheme !== 'standard')
     throw invalidInput('endpointId', 'is only for providers that use Standard Webhooks')
   return definition
+}
+
+/** Whoever only learned that the field is unknown would remove it, and their jobs would stop matching. @throws INVALID_INPUT */
+export function assertNoTypeVersion(settings: SourceSettings): void {
+  if (Object(settings).typeVersion !== undefined)
+    throw invalidInput(
+      'typeVersion',
+      "is gone: remove it. If it was 1, first let your jobs, consumers and webhooks select today's types of Twilio and Meta, such as message.delivered for DELIVERED, and messages for page",
+    )
 }
 
 function assertHmac(hmac: HmacSettings): void {

@@ -1,14 +1,6 @@
-// The providers whose requests don't name their type in one place. Version 1 stays for sources that were created with it.
+// The providers whose requests don't name their type in one place.
 import { isObject } from '../../base/json/is-object.ts'
 import type { Payload } from './payload.ts'
-
-export function twilioTypeV1({ field }: Payload): string | undefined {
-  return (
-    field('EventType') ??
-    withStatus('message', field('MessageStatus') ?? field('SmsStatus')) ??
-    withStatus('call', field('CallStatus'))
-  )
-}
 
 /** What is most specific comes first: a transcription also has the status of its recording and its call. */
 export function twilioType({ field }: Payload): string | undefined {
@@ -24,10 +16,6 @@ export function twilioType({ field }: Payload): string | undefined {
     // Event Streams send a list of CloudEvents
     field('0.type')
   )
-}
-
-export function metaTypeV1({ field }: Payload): string | undefined {
-  return field('entry.0.changes.0.field') ?? field('object')
 }
 
 /** The field that the app has subscribed to. In a batch, `messages` goes first, so that its jobs miss none. */

@@ -1,4 +1,4 @@
-import type { SourceDefinition, SourceSecrets, TypeVersion } from '../../base/api/source.ts'
+import type { SourceDefinition, SourceSecrets } from '../../base/api/source.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { canShare, shareStatement } from '../../postgres/db/share-statement.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
@@ -7,7 +7,7 @@ import type { Ports } from '../../base/ports/ports.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { openSecret } from '../sealing/stored-secret.ts'
 import { openSource, type OpenSource } from './open-source.ts'
-import { findStoredSources, findTypeVersion, noSource, type StoredSource } from './read-sources.ts'
+import { findStoredSources, noSource, type StoredSource } from './read-sources.ts'
 import { createRejections, type Rejections } from './rejections.ts'
 import { createStoreEvent, type StoreEvent } from './store-events.ts'
 
@@ -40,8 +40,6 @@ export interface KnownSource {
   version: string | null
   /** @throws INVALID_SETTING if its secrets can't be used */
   open(): Promise<OpenSource>
-  /** For a declaration that leaves it open, the first call sends a statement. */
-  typeVersion(): Promise<TypeVersion>
   store: StoreEvent
   rejections: Rejections
 }
@@ -66,12 +64,10 @@ export function createKnownSources(parts: SourceParts): KnownSources {
   const find = canShare(db) ? shareStatement(findAlone, { maxItems: 200 }) : findAlone
 
   function remember(source: SourceDefinition, version: string | null, secrets: ReadSecrets): KnownSource {
-    let typeVersion = source.typeVersion ?? undefined
     const made: KnownSource = {
       definition: source,
       version,
       open: openOnce(source, secrets),
-      typeVersion: async () => (typeVersion ??= await findTypeVersion(db, source.name)) ?? 2,
       store: createStoreEvent(db, source, version),
       rejections: known.get(source.name)?.rejections ?? createRejections(db, source.name, parts.ports),
     }

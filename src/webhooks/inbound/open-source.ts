@@ -24,8 +24,8 @@ export interface ReceivedEvent {
 
 /** What to do with a request. */
 export interface Accepted {
-  /** Null: it was a handshake. `typeV1` is its type for a source whose `typeVersion` is 1. */
-  event: (ReceivedEvent & { typeV1: string }) | null
+  /** Null: it was a handshake. */
+  event: ReceivedEvent | null
   /** To be sent once the event is stored. */
   response: Response
 }
@@ -123,7 +123,6 @@ async function eventOf(
   return {
     ids: bodyId === id ? [id] : [id, bodyId],
     type,
-    typeV1: provider.typeV1 ? labelOf(provider.typeV1(payload)) : type,
     dataText,
     headersText: JSON.stringify(headers),
   }

@@ -1,5 +1,5 @@
 import type { HmacSettings, ProviderName } from '../../base/api/source.ts'
-import { metaType, metaTypeV1, twilioType, twilioTypeV1, withAction } from './event-types.ts'
+import { metaType, twilioType, withAction } from './event-types.ts'
 import { formFields, type Payload } from './payload.ts'
 import type { HmacScheme } from './schemes/hmac.ts'
 import type { Signing } from './schemes/scheme.ts'
@@ -14,8 +14,6 @@ export interface Provider {
   /** The same on every attempt. Default: the scheme's id, or a hash of the body. */
   id?(payload: Payload): string | undefined
   type(payload: Payload): string | undefined
-  /** The type for sources with `typeVersion` 1, if it differs. */
-  typeV1?(payload: Payload): string | undefined
   /** Headers that the event keeps, because the body doesn't say the same. */
   kept?: readonly string[]
   /** Answers a signed request that only checks the address. */
@@ -81,7 +79,6 @@ const providers: Record<Exclude<ProviderName, 'hmac'>, Provider> = {
     scheme: 'twilio',
     id: ({ header }) => header('i-twilio-idempotency-token'),
     type: twilioType,
-    typeV1: twilioTypeV1,
     answer: () => textAnswer('<Response/>', 'text/xml'),
   },
   paddle: {
@@ -110,7 +107,7 @@ const providers: Record<Exclude<ProviderName, 'hmac'>, Provider> = {
     handshake: ({ field }) => (field('type') === '0' ? discordAnswer() : undefined),
     answer: discordAnswer,
   },
-  meta: { scheme: hubSignature, type: metaType, typeV1: metaTypeV1 },
+  meta: { scheme: hubSignature, type: metaType },
   vercel: { scheme: { header: 'x-vercel-signature', algorithm: 'sha1' }, ...idAndType },
   clerk: standard,
   resend: standard,

@@ -1,6 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { longPage } from '../../base/api/page-sizes.ts'
-import type { Source, SourceDefinition, TypeVersion } from '../../base/api/source.ts'
+import type { Source, SourceDefinition } from '../../base/api/source.ts'
 import { textArray } from '../../postgres/db/array-literal.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { pageOf } from '../../postgres/db/page-of.ts'
@@ -33,7 +33,7 @@ export interface StoredSource extends SourceDefinition {
 }
 
 const definition = sql`'name', s.name, 'provider', s.provider, 'stream', s.stream, 'tenant', s.tenant, 'hmac', s.hmac,
-  'endpointId', s.endpoint_id, 'typeVersion', s.type_version`
+  'endpointId', s.endpoint_id`
 
 export function noSource(): MillraceError {
   return new MillraceError('NOT_FOUND', 'there is no source with this name')
@@ -50,16 +50,6 @@ export async function findStoredSources(
     sql`s.name = any(${textArray(names)}) and s.sealed is not null`,
   )
   return names.map((name) => found.find((source) => source.name === name))
-}
-
-/** Undefined: the database doesn't have the source. One statement. */
-export async function findTypeVersion(db: Db, name: string): Promise<TypeVersion | undefined> {
-  const [source] = await selectSources<Source>(
-    db,
-    sql`'declared', s.sealed is null`,
-    sql`s.name = ${name}::text`,
-  )
-  return source?.typeVersion
 }
 
 /** One statement. @throws NOT_FOUND, INVALID_NAME */

@@ -41,9 +41,7 @@ export function createInbound(parts: SourceParts): Inbound {
           continue
         }
         await parts.sources?.ready()
-        const { typeV1, ...event } = outcome.event
-        if (typeV1 !== event.type && (await source.typeVersion()) === 1) event.type = typeV1
-        const streamId = await source.store(event)
+        const streamId = await source.store(outcome.event)
         await source.rejections.saveIfDue()
         if (streamId !== null) return { response: outcome.response, streamId }
         source = await known.load(name)

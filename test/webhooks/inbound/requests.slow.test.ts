@@ -3,7 +3,6 @@ import { once } from 'node:events'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib'
-import { sql } from 'drizzle-orm'
 import express, { type RequestHandler } from 'express'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { ProviderName, SourceSettings } from '../../../src/base/api/source.ts'
@@ -11,11 +10,9 @@ import { expressHandler } from '../../../src/app/adapters/node-express.ts'
 import { nextHandlers } from '../../../src/app/adapters/next.ts'
 import type { App } from '../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
-import { runQuery } from '../../../src/postgres/db/run.ts'
 import { appWith, rootKey } from '../../app/support/apps.ts'
-import { run } from '../../cli/support/run.ts'
 import { freshName } from '../../server/http/suite/target.ts'
-import { createSender, form, origin } from './support/senders.ts'
+import { createSender, form } from './support/senders.ts'
 import { siteOf, useDatabase } from './support/site.ts'
 
 const shared = useDatabase()
@@ -263,71 +260,37 @@ describe('types', () => {
   const message = { messaging: [{ sender: { id: '1' }, message: { text: 'Hi' } }] }
   const cases = {
     twilio: [
-      ['SmsStatus=delivered&MessageStatus=delivered', 'message.delivered', 'message.delivered'],
-      ['MessageStatus=delivered&EventType=DELIVERED', 'message.delivered', 'DELIVERED'],
-      ['EventType=onMessageAdded', 'onMessageAdded', 'onMessageAdded'],
-      ['CallStatus=ringing', 'call.ringing', 'call.ringing'],
-      ['CallSid=CA1&RecordingStatus=completed', 'recording.completed', 'received'],
-      ['CallStatus=completed&TranscriptionStatus=failed', 'transcription.failed', 'call.completed'],
-      ['ConferenceSid=CF1&StatusCallbackEvent=participant-join', 'conference.participant-join', 'received'],
-      ['RoomSid=RM1&StatusCallbackEvent=room-ended', 'video.room-ended', 'received'],
+      ['SmsStatus=delivered&MessageStatus=delivered', 'message.delivered'],
+      ['MessageStatus=delivered&EventType=DELIVERED', 'message.delivered'],
+      ['EventType=onMessageAdded', 'onMessageAdded'],
+      ['CallStatus=ringing', 'call.ringing'],
+      ['CallSid=CA1&RecordingStatus=completed', 'recording.completed'],
+      ['CallStatus=completed&TranscriptionStatus=failed', 'transcription.failed'],
+      ['ConferenceSid=CF1&StatusCallbackEvent=participant-join', 'conference.participant-join'],
+      ['RoomSid=RM1&StatusCallbackEvent=room-ended', 'video.room-ended'],
     ],
     meta: [
-      [page(message), 'messages', 'page'],
-      [page(message).replace('page', 'instagram'), 'messages', 'instagram'],
-      [page({ messaging: [{ message: { is_echo: true } }] }), 'message_echoes', 'page'],
-      [page({ messaging: [{ postback: {} }] }), 'messaging_postbacks', 'page'],
-      [page({ standby: message.messaging }), 'standby', 'page'],
-      [page({ changes: [{ field: 'feed' }] }), 'feed', 'feed'],
-      [page({ messaging: [{ read: {} }] }, message), 'messages', 'page'],
-      [page({ messaging: [{ new_kind: {} }, null], changes: 1 }), 'page', 'page'],
+      [page(message), 'messages'],
+      [page(message).replace('page', 'instagram'), 'messages'],
+      [page({ messaging: [{ message: { is_echo: true } }] }), 'message_echoes'],
+      [page({ messaging: [{ postback: {} }] }), 'messaging_postbacks'],
+      [page({ standby: message.messaging }), 'standby'],
+      [page({ changes: [{ field: 'feed' }] }), 'feed'],
+      [page({ messaging: [{ read: {} }] }, message), 'messages'],
+      [page({ messaging: [{ new_kind: {} }, null], changes: 1 }), 'page'],
     ],
   } as const
 
-  it.each(['twilio', 'meta'] as const)(
-    'of %s are consistent for a new source, and as before with version 1',
-    async (provider) => {
-      for (const [typeVersion, column] of [
-        [undefined, 1],
-        [1, 2],
-      ] as const) {
-        const { signed, post, events } = await declare(provider, { typeVersion })
-        for (const [body] of cases[provider]) expect(await post(await signed(body, form))).toBe(200)
-        expect((await events()).map(({ type }) => type)).toEqual(cases[provider].map((row) => row[column]))
-      }
-    },
-  )
-
-  const putAsEarlierRelease = (name: string, sealed: string | null): Promise<unknown> =>
-    runQuery(
-      shared.db,
-      sql`select millrace.put_source(${JSON.stringify({ name, provider: 'meta', stream: name })}::text::json, ${sealed}::text)`,
-    )
-
-  it('of a source that an earlier release has declared stay until its code switches, also after that line is removed', async () => {
-    const name = freshName()
-    const types: unknown[] = []
-    await putAsEarlierRelease(name, null)
-    for (const typeVersion of [undefined, 2, undefined] as const) {
-      const { app, signed, post, events } = await declare('meta', { typeVersion }, name)
-      await post(await signed(page({ ...message, time: types.length })))
-      types.push((await events()).at(-1)?.type)
-      await app.close()
-    }
-    expect(types).toEqual(['page', 'messages', 'messages'])
+  it.each(['twilio', 'meta'] as const)('of %s are the same on every channel', async (provider) => {
+    const { signed, post, events } = await declare(provider)
+    for (const [body] of cases[provider]) expect(await post(await signed(body, form))).toBe(200)
+    expect((await events()).map(({ type }) => type)).toEqual(cases[provider].map(([, type]) => type))
   })
 
-  it('of a stored source survive a new secret, until its owner switches', async () => {
-    const [name, site] = [freshName(), siteOf(openApp(), rootKey)]
-    const { input, signed } = await createSender('meta', name)
-    await putAsEarlierRelease(name, 'any')
-    for (const flag of [[], ['--type-version', '2'], []]) {
-      const line = ['sources', 'put', name, '--provider', 'meta', '--secret', input.secret, ...flag]
-      await run(line, { env: { MILLRACE_URL: origin, MILLRACE_KEY: rootKey }, fetch: site.fetch })
-      await site.post(name, await signed(page({ ...message, id: crypto.randomUUID() })))
-    }
-    const { events } = await site.client.stream(name).read()
-    expect(events.map(({ type }) => type)).toEqual(['page', 'messages', 'messages'])
-    expect(await site.client.sources.put(freshName(), input)).toMatchObject({ typeVersion: 2 })
+  it.each([1, 2])("can't be chosen with the typeVersion %i, in code or over HTTP", async (typeVersion) => {
+    const [app, input] = [openApp(), { provider: 'meta', secret: 'secret', typeVersion } as const]
+    const refusal = /typeVersion is gone: remove it. If it was 1, first /
+    expect(() => app.source(freshName(), input)).toThrow(refusal)
+    await expect(siteOf(app, rootKey).client.sources.put(freshName(), input)).rejects.toThrow(refusal)
   })
 })

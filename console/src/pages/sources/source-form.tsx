@@ -1,4 +1,4 @@
-import { Checkbox, Modal, Select, TextInput, type TextInputProps } from '@mantine/core'
+import { Modal, Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { invalidInput } from '../../parts/invalid-input.ts'
@@ -10,7 +10,6 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { providerLabels, type Source } from './providers.ts'
 
 const choices = Object.entries(providerLabels).map(([value, label]) => ({ value, label }))
-const typeChanges = { twilio: 'message.delivered instead of DELIVERED', meta: 'messages instead of page' }
 
 /** Adds a source, or changes one. Null: neither. */
 export function SourceForm({
@@ -95,13 +94,6 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
           description: 'Only for v2a signatures',
           defaultValue: of?.endpointId ?? '',
         })}
-      {of?.typeVersion === 1 && (provider === 'twilio' || provider === 'meta') && (
-        <Checkbox
-          name="newTypes"
-          label="Switch to consistent event types"
-          description={`New events get types such as ${typeChanges[provider]}. Update your filters first.`}
-        />
-      )}
       <div className={form.pair}>
         {field('stream', 'Stream', { placeholder: "The source's name", defaultValue: of?.stream })}
         {field('tenant', 'Tenant', { placeholder: 'None', defaultValue: of?.tenant ?? '' })}
@@ -123,7 +115,6 @@ async function save(of: Source | null, given: FormData): Promise<Source> {
     endpointId: text('endpointId') || null,
     stream: text('stream') || null,
     ...(text('tenant') !== '' && { tenant: text('tenant') }),
-    typeVersion: given.has('newTypes') ? 2 : undefined,
   })
 }
 

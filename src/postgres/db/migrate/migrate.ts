@@ -20,6 +20,7 @@ import { readApplied, readState, stateAfter, type CheckedMigrations } from './re
 import { reviewedAfter, reviewUpgrade } from './review/review.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
 import { guardSeparation, readJoined, separatesDatabases, separationRefusal } from './several-databases.ts'
+import { assertNoOldSourceTypes } from './source-types.ts'
 import { locksOf } from './table-locks.ts'
 import { watchedLocks } from './watched-locks.ts'
 
@@ -83,7 +84,7 @@ export interface Migrated {
  * @throws MIGRATION_CHANGED; NOT_MIGRATED if this version isn't compatible with the database, or something else was
  *   dropped since; TRANSACTION_UNSUPPORTED if the driver has no sessions; DATABASE_BUSY if another transaction
  *   holds a table for about a minute, or a process runs that is too old for the new tables; CONFLICT if the database
- *   was one of several, during a tenant's move or without `confirmed`; ABORTED
+ *   was one of several, during a tenant's move or without `confirmed`, or if a source has event types that are gone; ABORTED
  */
 export async function migrate(db: Db, options: MigrateOptions): Promise<Migrated> {
   const grants = options.grantTo === undefined ? undefined : grantStatements(options.grantTo, db.schema)
@@ -155,6 +156,7 @@ async function run(
   const { files, grants, confirmed = false } = options
   const found = await inspect(db, migrator, files)
   const { missing, already, format, schemaOnly } = found
+  if (missing.length > 0) await assertNoOldSourceTypes(migrator, missing)
   if (missing.length > 0) await assertCitusPlacement(db)
   const pending = files.filter(({ name }) => missing.includes(name))
   const joined = already.length > 0 && pending.some(separatesDatabases) ? await readJoined(migrator) : null

@@ -82,7 +82,6 @@ export function streamFields(): RouteHelps {
       'hmac.typeHeader': "the header with the event's type",
       'hmac.typeField': 'the path of the type in the body',
       endpointId: 'for v2a signatures of Standard Webhooks: the id that came with the public key',
-      typeVersion: 'how the events of Twilio and Meta get their types (default: unchanged, or 2)',
       verifyToken: 'for Meta: the token that you enter there with the address',
     },
     'GET /v1/sources': limit(longPage),
