@@ -88,10 +88,10 @@ async function findingsOf(
 }
 
 /** The wake before it lets a deploy that is live, but has had none yet, take over. */
-async function sendProbe({ db, ports }: Opened, queue: WakeQueue): Promise<string> {
+async function sendProbe({ db }: Opened, queue: WakeQueue): Promise<string> {
   const probe = await startProbe(db, 'queue')
   try {
-    await queue.send(runNow(ports.clock))
+    await queue.send(runNow)
     await queue.send({ probe } satisfies Wake, { delaySeconds: probeDelayMs / 1000 })
     return probe
   } catch (error) {

@@ -53,7 +53,7 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
   const { clock, log } = ports
   const endAt = clock.now() + run.budgetMs
   const inLine: Around = limits.connections < Infinity ? createLine(clock) : (request) => request()
-  const call = queue === undefined ? ringItself : () => queue.send(callForHelp(clock))
+  const call = queue === undefined ? ringItself : () => queue.send(callForHelp)
   const calls: Promise<unknown>[] = []
   const tell = (error: unknown): void => log.warn({ err: error }, 'Could not start another drain')
   const deployment = await setup.deployment?.()
@@ -127,7 +127,7 @@ async function handOn(
   )
     await setup.ringItself?.().catch((err: unknown) => log.warn({ err }, 'Could not start another drain'))
   if (queue === undefined) return handOnWithoutQueue(setup, drained)
-  if (cut && progressed) await queue.send(left.chores ? runEverything(clock) : runNow(clock))
+  if (cut && progressed) await queue.send(left.chores ? runEverything(clock) : runNow)
   // only a timer without a row cleans up; if that is in vain too, the rest waits for the cron
   else if (left.chores && cause !== 'chores')
     await sendTimer({ queue, clock }, [{ at: clock.date().getTime() + inVainMs, row: 0 }])

@@ -19,7 +19,7 @@ export interface WakeQueue {
 export interface Wake {
   /** Streams that may have something to deliver. */
   streamIds?: readonly number[]
-  /** Anything may be due now. Its timer is for deployments that don't know this field. */
+  /** Anything may be due now. */
   all?: true
   /** A timer: when something is due. */
   timer?: Timer
@@ -51,14 +51,10 @@ export function runEverything(clock: Clock, delaySeconds = 0): Wake {
 }
 
 /** The wake for a run that delivers whatever is due. */
-export function runNow(clock: Clock): Wake {
-  return { ...runEverything(clock), all: true }
-}
+export const runNow: Wake = { all: true }
 
 /** The wake for one more drain, beside those that are running. */
-export function callForHelp(clock: Clock): Wake {
-  return { ...runNow(clock), help: true }
-}
+export const callForHelp: Wake = { all: true, help: true }
 
 /** The queue in MILLRACE_QUEUE; undefined: there is none. */
 export function wakeQueueOf(env: Environment): WakeQueue | undefined {
@@ -89,7 +85,7 @@ export function readWakes(bodies: readonly unknown[]): Wakes {
   const numbers = (found: unknown[]): number[] =>
     [...new Set(found)].filter((found): found is number => Number.isSafeInteger(found))
   const timers = wakes
-    .flatMap(({ timer, later, all }) => (all === true ? [] : [timer, later].flat()))
+    .flatMap(({ timer, later }) => [timer, later].flat())
     .filter((timer): timer is Timer => [timer?.at, timer?.row].every(Number.isSafeInteger))
   return {
     streamIds: numbers(wakes.flatMap(({ streamIds }) => streamIds ?? [])),

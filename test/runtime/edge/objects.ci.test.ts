@@ -40,8 +40,8 @@ const everything = { timer: { at: expect.any(Number), row: 0 } }
 
 describe('the scheduler', () => {
   it('starts the first wake at once, merges those that follow, and gives each call for help an object', async () => {
-    const { send, drains, clock } = objectsWith()
-    await send([...[1, 2, 3].map((id) => ({ streamIds: [id] })), callForHelp(clock), callForHelp(clock)])
+    const { send, drains } = objectsWith()
+    await send([...[1, 2, 3].map((id) => ({ streamIds: [id] })), callForHelp, callForHelp])
     expect(drains.map(({ at, wakes }) => [at < 10, wakes.length])).toEqual([
       [true, 1],
       [true, 1],
@@ -51,8 +51,8 @@ describe('the scheduler', () => {
   })
 
   it('merges calls for help, too, once as many drains run as may work', async () => {
-    const { send, drains, clock } = objectsWith({ MILLRACE_MAX_DRAINS: '3' })
-    await send(Array.from({ length: 10 }, () => callForHelp(clock)))
+    const { send, drains } = objectsWith({ MILLRACE_MAX_DRAINS: '3' })
+    await send(Array.from({ length: 10 }, () => callForHelp))
     expect(drains.map(({ wakes }) => wakes.length)).toEqual([1, 1, 1, 1, 6])
   })
 
@@ -94,7 +94,7 @@ describe('the scheduler', () => {
   it('keeps wakes while no other object can be reached', async () => {
     const { send, drains, clock, objects } = objectsWith()
     objects.isDown = (name) => name !== 'anywhere 0'
-    for (let n = 0; n < 3; n++) await send([runNow(clock)])
+    for (let n = 0; n < 3; n++) await send([runNow])
     await clock.advance(hour)
     objects.isDown = () => false
     await clock.advance(20_000)

@@ -70,37 +70,26 @@ it('waits twice as long after each run that fails', async () => {
   expect(platform.processes.slice(1).map(({ begun }) => Math.floor(begun / 1000))).toEqual([0, 10, 30, 70])
 })
 
-describe('beside a deployment of format 2', () => {
-  it.for(['stream', 'timer', 'retry'] as const)('its wake for a %s starts a drain', async (kind) => {
-    const platform = await start(withQueue)
-    await platform.webhook('customer')
-    await platform.quietStore.stream('orders').publish({ type: 'made', data: 0 })
-    const streams = await platform.sql<{ id: number }>(
-      `select id from millrace.streams where name = 'orders'`,
-    )
-    const at = platform.time.clock.date().getTime()
-    const wakes = {
-      stream: { streamIds: streams.map(({ id }) => id) },
-      timer: { timer: { at, row: at } },
-      retry: { timer: { at, row: 0 }, failures: 2 },
-    }
-    platform.queue.add(wakes[kind])
-    await platform.advance(1_000)
-    expectEachOnce(platform.endpoints.arrivals, 1)
-  })
-
-  it('our wakes work with only the fields that it reads', async () => {
-    const platform = await start(withQueue)
-    platform.queue.copies = (body) => {
-      for (const field of Object.keys(body))
-        if (!['streamIds', 'timer', 'failures'].includes(field)) Reflect.deleteProperty(body, field)
-      return [0]
-    }
-    await platform.webhook('customer')
-    await (await platform.target('jobs')).send({ data: 50, delayMs: 5_000 })
-    await platform.untilArrived(1, 6_000)
-    await platform.publish(numbered(50))
-    await platform.advance(5_000)
-    expectEachOnce(platform.endpoints.arrivals, 51)
-  })
+describe('beside a deployment of the last release', () => {
+  it.for(['stream', 'timer', 'retry', 'all'] as const)(
+    'its wake of the kind %s starts a drain',
+    async (kind) => {
+      const platform = await start(withQueue)
+      await platform.webhook('customer')
+      await platform.quietStore.stream('orders').publish({ type: 'made', data: 0 })
+      const streams = await platform.sql<{ id: number }>(
+        `select id from millrace.streams where name = 'orders'`,
+      )
+      const at = platform.time.clock.date().getTime()
+      const wakes = {
+        stream: { streamIds: streams.map(({ id }) => id) },
+        timer: { timer: { at, row: at } },
+        all: { all: true, timer: { at, row: 0 } },
+        retry: { timer: { at, row: 0 }, failures: 2 },
+      }
+      platform.queue.add(wakes[kind])
+      await platform.advance(1_000)
+      expectEachOnce(platform.endpoints.arrivals, 1)
+    },
+  )
 })

@@ -43,6 +43,6 @@ export function uploadTimeOf(env: Environment): number {
 
 /** An alarm is exact and has no longest delay, so each timer is kept until its own time. */
 function withTimes({ timer, later = [], ...wake }: Wake, at: number): Timed[] {
-  if (timer === undefined || wake.all === true) return [{ wake, at }]
+  if (timer === undefined) return [{ wake, at }]
   return [timer, ...later].map((one) => ({ wake: { ...wake, timer: one }, at: one.at }))
 }
