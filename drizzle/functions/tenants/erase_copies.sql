@@ -1,5 +1,5 @@
 -- One step of sweep_erased for single events: it deletes up to p_rows of the runs that they have led to. When none is left, it
--- starts to erase the alerts that quote them. o_rows is 0 if it got no further.
+-- starts to erase the alerts that quote them. o_rows is 0 if it got no further. The caller has locked their rows in `erased_events`.
 CREATE OR REPLACE FUNCTION "millrace"."erase_copies"(p_stream_id integer, p_offsets bigint[], p_rows integer, OUT o_rows integer, OUT o_done boolean)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit) SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$

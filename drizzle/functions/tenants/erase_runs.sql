@@ -1,5 +1,5 @@
 -- Cancels and deletes up to p_limit runs of a tenant (R9), its schedules, and the dedupe keys of its earlier runs. Returns whether
--- any are left, including runs that the others have started meanwhile.
+-- any are left, including runs that the others have started meanwhile. erase_tenant has locked the tenant's row.
 CREATE OR REPLACE FUNCTION "millrace"."erase_runs"(p_tenant text, p_limit integer) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

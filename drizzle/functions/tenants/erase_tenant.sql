@@ -4,6 +4,8 @@
 -- to do.
 --
 -- It runs with its owner's privileges, like append, because events can only be deleted by such functions.
+--
+-- Steps take turns on the tenant's row. It deletes deliveries before it locks their webhooks: see docs/contributing/locks.md.
 CREATE OR REPLACE FUNCTION "millrace"."erase_tenant"(
   p_tenant text,
   p_rows integer,

@@ -1,4 +1,5 @@
--- For an erasure: cancels runs, and deletes them with their dedupe keys. Returns how many. It skips those that remove_runs does.
+-- For an erasure: cancels runs, and deletes them with their dedupe keys. Returns how many. It skips those that remove_runs does. It
+-- waits for busy runs, although an erasure has other locks by then: see the cycles in docs/contributing/locks.md.
 CREATE OR REPLACE FUNCTION "millrace"."forget_runs"(p_ids bigint[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,6 @@
 -- Suspends or resumes a tenant. This marks each of its webhooks, which keep their own state. Returns the webhooks
--- that are currently being delivered to, at most 100. Null: there is no such tenant to resume. p_by is for audit_webhooks.
+-- that are currently being delivered to, at most 100. Null: there is no such tenant to resume. p_by is for audit_webhooks. It locks
+-- the tenant's row before it lists the webhooks, so it also sees one that is just being created (ensure_tenant).
 CREATE OR REPLACE FUNCTION "millrace"."suspend_tenant"(p_tenant text, p_suspended boolean, p_by json) RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

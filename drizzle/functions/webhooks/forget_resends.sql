@@ -1,4 +1,4 @@
--- Deletes up to p_limit saved deliveries of resends that are over. Returns how many.
+-- Deletes up to p_limit saved deliveries of resends that are over. Returns how many. It skips webhooks that are locked.
 CREATE OR REPLACE FUNCTION "millrace"."forget_resends"(p_limit integer) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

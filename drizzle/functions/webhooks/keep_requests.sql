@@ -1,7 +1,8 @@
 -- Keeps what formats in code have made of events, and the answers for `logAnswers`.
 -- It runs after write_outcomes, in the same statement, and writes
 -- nothing for the webhooks in p_busy and p_lost, which are that function's results. The arrays p_ids to p_answers have
--- an entry for each attempt, and p_skipped_ids and p_skipped_offsets for each event that was skipped. p_answers may be empty.
+-- an entry for each attempt, and p_skipped_ids and p_skipped_offsets for each event that was skipped. p_answers may be empty. The
+-- other webhooks are still locked from that function.
 --
 -- As many requests of a webhook are kept as attempts. Older ones are deleted here now and then, as in write_successes.
 CREATE OR REPLACE FUNCTION "millrace"."keep_requests"(

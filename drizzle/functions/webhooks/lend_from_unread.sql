@@ -2,7 +2,7 @@
 -- takes its tries, it sets `seen_through`. Claims then take the webhook for each later event, and the flush that releases it comes
 -- here again.
 --
--- It relies on its callers' planner settings.
+-- The flush has locked the webhook. It relies on its callers' planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."lend_from_unread"(p_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

@@ -1,7 +1,7 @@
 -- Like lend_try, for one of the retries of a webhook that are due next: the first that can take such a try.
 -- Returns whether there is one.
 --
--- It relies on its callers' planner settings.
+-- The flush has locked the webhook. It relies on its callers' planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."lend_to_next_retry"(p_id text, p_since timestamptz) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE

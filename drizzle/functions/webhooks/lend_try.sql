@@ -2,7 +2,7 @@
 -- before. That event has waited since p_since, and its tries up to p_lent_through are used. A retry that is on the ladder has tries of its
 -- own, so it only takes a new event's first try, and then none until its next request.
 --
--- It relies on its callers' planner settings.
+-- The flush has locked the webhook, and write_webhooks sets its `due_at` afterwards. It relies on its callers' planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."lend_try"(p_id text, p_offset bigint, p_since timestamptz, p_lent_through timestamptz)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$

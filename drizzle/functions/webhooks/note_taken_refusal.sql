@@ -1,5 +1,6 @@
--- Notes that a webhook's endpoint has taken an event that it had refused. So its refusals aren't the events' fault, and those
--- that were left off the ladder for that reason are due again (W18). It relies on its caller's planner settings.
+-- Notes that a webhook's endpoint has taken an event that it had refused. So its refusals aren't the events' fault, and those that
+-- were left off the ladder for that reason are due again (W18). The flush has locked the webhook. It relies on its caller's planner
+-- settings.
 CREATE OR REPLACE FUNCTION "millrace"."note_taken_refusal"(p_id text, p_most_steps integer) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

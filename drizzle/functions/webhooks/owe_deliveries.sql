@@ -1,5 +1,6 @@
 -- Notes that somebody has asked to send events again, so that the stop of a resend doesn't take that back (W23). These are the event at
--- p_offset, or else the dead letters of a period, including those that the resend has yet to reach. Call it before they are queued.
+-- p_offset, or else the dead letters of a period, including those that the resend has yet to reach. Call it before they are queued. It
+-- waits for the webhook's row if a resend is noted there.
 CREATE OR REPLACE FUNCTION "millrace"."owe_deliveries"(p_id text, p_offset bigint, p_since timestamptz, p_until timestamptz) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

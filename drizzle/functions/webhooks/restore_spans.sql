@@ -1,5 +1,6 @@
 -- For end_resend: puts the saved spans p_spans back, between p_after and the resend's origin. An event that a saved span leaves out is added to
 -- its `taken` if the resend has sent it, or if it keeps its row. p_dropped has the offsets of the rows that are about to be deleted.
+-- The webhook is locked.
 CREATE OR REPLACE FUNCTION "millrace"."restore_spans"(p_id text, p_spans jsonb, p_after bigint, p_origin bigint, p_dropped bigint[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

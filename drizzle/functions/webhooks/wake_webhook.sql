@@ -1,6 +1,6 @@
 -- Notifies the worker that delivers to a webhook that it was changed. It also puts the webhook into the backlog, for those who get
 -- no notification. Claims remove the rows. A webhook with a format in code may wait long for a claim, so its rows make way for
--- the new one.
+-- the new one. It needs no lock of the webhook, and waits for none.
 CREATE OR REPLACE FUNCTION "millrace"."wake_webhook"(p_webhook_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$

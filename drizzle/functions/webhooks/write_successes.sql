@@ -1,6 +1,6 @@
 -- Logs deliveries that succeeded on the first attempt, in one row per webhook. p_entries has the contents of each
 -- row and p_counts the number of deliveries in it, null if there are none. Nothing is written for webhooks in
--- p_except.
+-- p_except. write_outcomes has locked all the others.
 --
 -- It also counts deliveries by the minute, for all webhooks together.
 --
