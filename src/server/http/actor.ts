@@ -1,7 +1,7 @@
 import type { Grant } from '../../admin/keys/api-key.ts'
 import type { Actor } from '../../base/api/history.ts'
 
-/** Who makes a request, for `millrace.audit`. Only an agent has an `owner`. A gate of the host's own counts as a login. */
+/** Who makes a request, for `millrace.audit`. Only an agent has an `owner`. */
 export function actorOf({ caller: { grant, owner } }: { caller: { grant: Grant; owner?: string } }): Actor {
   const kind = grant.token?.portal ? 'portal' : grant.keyName === undefined ? 'login' : 'key'
   return {

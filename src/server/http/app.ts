@@ -1,14 +1,12 @@
 import type { Hono, MiddlewareHandler } from 'hono'
 import { coreRoutes } from '../../base/api/routes/routes.ts'
 import { assertAbsent } from '../../base/errors/assert.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { problemsBelow } from './base-path.ts'
-import { gateOf, passGate, problemFor } from './admit.ts'
+import { gateOf, problemFor } from './admit.ts'
 import type { Gate } from './auth.ts'
 import type { AppOptions } from './context.ts'
 import { createRouter } from './create-router.ts'
 import { crossOrigin } from './cross-origin.ts'
-import { findRoute } from './find-route.ts'
 import { guardV1 } from './guard-v1.ts'
 import { activityHandlers } from './handlers/activity.ts'
 import { channelHandlers } from './handlers/channels.ts'
@@ -43,16 +41,16 @@ import { liveCacheControl } from './server-sent-events.ts'
  * If your app has another version of Hono, such as 5, give the result your own type before you pass it to `route`:
  * `const api: Hono = createApp(…)`.
  *
- * @throws INVALID_SETTING if the root key is empty or the text `undefined`, the body limit isn't a whole number above 0, or
- *   the base path is invalid
+ * @throws INVALID_SETTING if the root key is empty or the text `undefined`, or the base path is invalid
  */
 export function createApp<YourHono = unknown>(options: AppOptions): Hono & YourHono
 export function createApp(options: AppOptions): Hono {
-  assertAbsent(options, { afterPublish: '`onNewWork`' })
-  const { maxBodyBytes, basePath = '' } = options
-  if (maxBodyBytes !== undefined && !(Number.isSafeInteger(maxBodyBytes) && maxBodyBytes > 0)) {
-    throw new MillraceError('INVALID_SETTING', 'maxBodyBytes must be a whole number above 0')
-  }
+  assertAbsent(options, {
+    afterPublish: '`onNewWork`',
+    gate: '`authorize` of `defineApp`, or a middleware before the API',
+    maxBodyBytes: 'a middleware before the API to lower the limit',
+  })
+  const { basePath = '' } = options
   const app = createRouter(basePath)
   app.onError((error, c) => {
     const known = asMillraceError(error)
@@ -63,7 +61,6 @@ export function createApp(options: AppOptions): Hono {
   app.use(plainHeaders, crossOrigin(options.allowedOrigins ?? []))
   if (basePath !== '') app.use(problemsBelow(basePath))
   const gate = gateOf(app, options)
-  if (options.gate !== undefined) app.use(aroundRoutes(gate))
   resource(app, coreRoutes, coreHandlers(options, gate), { ...options, gate })
   guardV1(app, gate)
   options.workRoutes?.(app, options)
@@ -96,17 +93,11 @@ function coreHandlers(options: AppOptions, gate: Gate): Handlers<typeof coreRout
   }
 }
 
-/** Each route asks the gate anyway. But the middleware of a given gate may do more, such as log the response. */
-function aroundRoutes(gate: Gate): MiddlewareHandler {
-  return (c, next) =>
-    typeof findRoute(c.req.method, c.req.path)?.callers === 'object' ? passGate(c, gate, next) : next()
-}
-
 /**
  * Responses are only valid at the time of the request, and for programs, so nothing may cache them or guess their
  * type.
  */
-export const plainHeaders: MiddlewareHandler = async (c, next) => {
+const plainHeaders: MiddlewareHandler = async (c, next) => {
   await next()
   c.res.headers.set('x-content-type-options', 'nosniff')
   if (c.res.headers.get('cache-control') !== liveCacheControl) c.res.headers.set('cache-control', 'no-store')

@@ -7,16 +7,10 @@ import { objectSlices } from '../../base/json/slices.ts'
 /** The limit for everything except events, because settings and offsets are short. */
 export const smallBodyBytes = 64 * 1024
 
-/** 1 MiB: far more than a reasonable event needs, and far less than a database or a receiver can handle. */
-const defaultMaxDataBytes = 1_048_576
-/** Room for the type, key and headers around the data. */
-const envelopeBytes = 64 * 1024
-
-/** The limits for the data of one event or message, and for a whole request with them. */
-export function dataLimits(options: { maxBodyBytes?: number }): { maxDataBytes: number; maxBytes: number } {
-  const maxDataBytes = options.maxBodyBytes ?? defaultMaxDataBytes
-  return { maxDataBytes, maxBytes: maxDataBytes + envelopeBytes }
-}
+/** For the data of one event or message. 1 MiB is far more than an event needs, and far less than a receiver can handle. */
+export const maxDataBytes = 1_048_576
+/** For a whole request with events or messages. It has room for the types, keys and headers around the data. */
+export const dataBodyBytes = maxDataBytes + 64 * 1024
 
 const strictUtf8 = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true })
 

@@ -31,12 +31,6 @@ export interface AppOptions {
   targetPolicy: TargetPolicy
   /** Encrypts webhook secrets; with null, none can be stored. */
   sealer: Sealer | null
-  /**
-   * The maximum size of one event's data in bytes of UTF-8, at least 1. Default: 1,048,576 (1 MiB). A whole publish
-   * request can have 64 KiB more, for everything around the data, and a list of events shares that. Requests
-   * without events can have 64 KiB. A provider's request to a source can have 4 MiB, unless this is set to less.
-   */
-  maxBodyBytes?: number
   /** @internal The formats of an app. */
   formats?: LocalFormats | undefined
   /** Makes delivery attempts, for test events. Absent: this host can't send them. */
@@ -74,8 +68,6 @@ export interface AppOptions {
   mcpRoutes?: (app: Hono, options: AppOptions, gate: Gate) => void
   /** @internal Adds /receiver, which accepts deliveries for first steps. */
   receiverRoutes?: (app: Hono, options: AppOptions) => void
-  /** Checks who can access the API. Default: its own gate. */
-  gate?: Gate
   /** @internal The sources of `millrace/app`. */
   sources?: DeclaredSources
   /** @internal The jobs of `millrace/app`. */

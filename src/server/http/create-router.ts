@@ -4,7 +4,7 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { pathBelow } from './path-below.ts'
 
 /**
- * A Hono app below a base path, with the router that `findRoute` uses. Hono's default would add two more to the bundle,
+ * A Hono app below a base path, with one small router. Hono's default would add two more to the bundle,
  * and compile all routes at each cold start.
  *
  * @throws INVALID_SETTING if the base path is invalid

@@ -1,7 +1,7 @@
 import type { Context, Hono, MiddlewareHandler, Next } from 'hono'
 import { COMPOSED_HANDLER } from 'hono/utils/constants'
 import { findTargetHandler, isMiddleware } from 'hono/utils/handler'
-import { admit, passGate, problemFor } from './admit.ts'
+import { admit, problemFor } from './admit.ts'
 import type { Gate } from './auth.ts'
 import { isBelow } from './base-path.ts'
 import { assertReadablePath, noEndpoint } from './route-context.ts'
@@ -19,12 +19,12 @@ export function guardV1(app: Hono, gate: Gate): void {
     assertReadablePath(c.req.url)
     return handler(c, next)
   }
-  const atRoot = keyed((_, next) => next())
+  const atRoot = keyed(async (_, next) => void (await next()))
   const unknown = keyed((c) => problemFor(c, noEndpoint()))
   const inV1 = new WeakSet<Context>()
 
   app.use('/v1/*', (async (c, next) => {
-    if (isBelow('/v1', c.req.path)) return passGate(c, gate, async () => void (await atRoot(c, next)))
+    if (isBelow('/v1', c.req.path)) return atRoot(c, next)
     // below a path such as `/api`, the host may have routes of its own in `/api/v1`, and its own 404
     inV1.add(c)
     const { routeIndex } = c.req

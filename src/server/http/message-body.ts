@@ -9,7 +9,7 @@ import type { NewMessage } from '../../work/queues/message.ts'
 import type { RunMessage } from '../../work/queues/send-arguments.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
 import type { MessageChange } from '../../work/queues/update-message.ts'
-import { toObject } from './body.ts'
+import { maxDataBytes, toObject } from './body.ts'
 import { headersOf } from './publish-body.ts'
 import { timeOf } from './time-of.ts'
 
@@ -27,19 +27,16 @@ export interface MessageBody {
  * Parses the messages of a request: one object, or an array. The data is cut out of the text, so it isn't parsed
  * and serialized again.
  *
- * @param maxDataBytes the maximum size of the data of one message
  * @throws INVALID_JSON, JSON_TOO_DEEP, INVALID_INPUT, BODY_TOO_LARGE; `details.field` names the field
  */
-export function parseMessages(body: string, maxDataBytes: number): MessageBody {
+export function parseMessages(body: string): MessageBody {
   const value = parseJson(body, 'body', envelopeLevels)
   if (!Array.isArray(value)) {
-    return { messages: [messageOf(parseBody(messageBody, value), body, '', maxDataBytes)], single: true }
+    return { messages: [messageOf(parseBody(messageBody, value), body, '')], single: true }
   }
   if (value.length === 0) throw invalidInput('body', 'must contain at least one message')
   const parsed = parseBody(list(messageBody), value)
-  const messages = arraySlices(body).map((slice, index) =>
-    messageOf(parsed[index]!, slice, `[${index}].`, maxDataBytes),
-  )
+  const messages = arraySlices(body).map((slice, index) => messageOf(parsed[index]!, slice, `[${index}].`))
   return { messages, single: false }
 }
 
@@ -48,9 +45,9 @@ export function parseMessages(body: string, maxDataBytes: number): MessageBody {
  *
  * @throws like parseMessages
  */
-export function parseMessageChange(body: string, maxDataBytes: number): MessageChange {
+export function parseMessageChange(body: string): MessageChange {
   const { data, ...fields } = parseBody(messageChangeBody, parseJson(body, 'body', 1))
-  const { dataText, headers, ...change } = messageOf({ ...fields, data }, body, '', maxDataBytes)
+  const { dataText, headers, ...change } = messageOf({ ...fields, data }, body, '')
   return {
     ...change,
     ...(data !== undefined && { dataText }),
@@ -71,19 +68,14 @@ export interface RunBody {
  *
  * @throws like parseMessages
  */
-export function parseRun(body: string, maxDataBytes: number): RunBody {
+export function parseRun(body: string): RunBody {
   const { data, tenant, unchecked = false, ...fields } = parseBody(newRunBody, toObject(body))
-  const { dataText, ...options } = messageOf({ ...fields, data }, body, '', maxDataBytes)
+  const { dataText, ...options } = messageOf({ ...fields, data }, body, '')
   return { options: { ...options, tenant }, data, dataText: dataText || 'null', unchecked }
 }
 
 /** @param at the prefix for field names in errors: '' for a single message, `[3].` for the fourth of many */
-function messageOf(
-  fields: Described<typeof messageBody>,
-  slice: string,
-  at: string,
-  maxDataBytes: number,
-): NewMessage {
+function messageOf(fields: Described<typeof messageBody>, slice: string, at: string): NewMessage {
   const members = objectSlices(slice, at === '' ? 'body' : at.slice(0, -1))
   const dataText = members.get('data') ?? ''
   if (isLongerThan(dataText, maxDataBytes)) throw tooLarge(`${at}data`, maxDataBytes)

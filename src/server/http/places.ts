@@ -110,15 +110,15 @@ export function takePlace(c: RouteContext, forMs: number, onRevoked: () => void)
   // a customer can create any number of keys
   const tenant = grant.tenant?.name
   const who = grant.isAppLogin ? 'app login' : tenant === undefined ? subject : `tenant ${tenant}`
-  const place = places?.take(who, grant.token?.issuer, forMs)
+  const place = places.take(who, grant.token?.issuer, forMs)
   const { issuer = subject, tenantKey } = grant.token ?? {}
   const watched = [issuer !== 'root' && versionOf(issuer, grant), tenantKey, grant.session]
-  const unwatch = watched.map((key) => key && watchKey?.(key, onRevoked))
+  const unwatch = watched.map((key) => key && watchKey(key, onRevoked))
   return {
-    renew: () => place?.renew(),
+    renew: () => place.renew(),
     leave() {
       for (const end of unwatch) if (end) end()
-      place?.leave()
+      place.leave()
     },
   }
 }

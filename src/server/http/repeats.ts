@@ -5,12 +5,12 @@ import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { createSealer, type Sealer } from '../../webhooks/sealing/seal.ts'
-import { dataLimits, readBytes } from './body.ts'
+import { dataBodyBytes, readBytes } from './body.ts'
 import type { AppOptions } from './context.ts'
 import type { RouteContext } from './route-context.ts'
 
 /** What routes that replay need from the app. */
-export type RepeatOptions = Pick<AppOptions, 'db' | 'rootKey' | 'maxBodyBytes'>
+export type RepeatOptions = Pick<AppOptions, 'db' | 'rootKey'>
 
 const field = 'Idempotency-Key'
 
@@ -44,7 +44,7 @@ async function keyedRequestOf(c: RouteContext, options: RepeatOptions): Promise<
   const { grant, subject } = c.caller
   // a login never gets a response that was made for the root key, or for other scopes
   const name = JSON.stringify([grant.isAppLogin ? grant.scopes : subject, key])
-  const content = await contentHashOf(c, options)
+  const content = await contentHashOf(c)
   // every installation has a root key, and neither it nor the idempotency key is in the database
   const sealer = await createSealer({ current: `millrace-receipt:${name}${options.rootKey}` })
   const request: KeyedRequest = {
@@ -60,9 +60,9 @@ async function keyedRequestOf(c: RouteContext, options: RepeatOptions): Promise<
 }
 
 /** Reads the body, and leaves a copy for the handler, which applies its own limit. */
-async function contentHashOf({ req, hono }: RouteContext, options: RepeatOptions): Promise<string> {
+async function contentHashOf({ req, hono }: RouteContext): Promise<string> {
   const { url, method, headers, signal } = req.raw
-  const body = await readBytes(req.raw, Math.max(dataLimits(options).maxBytes, dataLimits({}).maxBytes))
+  const body = await readBytes(req.raw, dataBodyBytes)
   req.raw = new Request(url, { method, headers, signal, body: body.length > 0 ? (body as BodyInit) : null })
   return sha256Hex(
     JSON.stringify([method, hono.req.path, new URL(url).search]) + new TextDecoder().decode(body),

@@ -12,11 +12,6 @@ export function sourceAddress(c: Context, options: AppOptions, name: string): st
   return `${publicUrlOf(c, options)}/in/${name}`
 }
 
-/** The limit for the body of a provider's request, before and after it is inflated. */
-function sourceLimit({ maxBodyBytes = maxSourceBytes }: Pick<AppOptions, 'maxBodyBytes'>): number {
-  return Math.min(maxBodyBytes, maxSourceBytes)
-}
-
 /**
  * Reads a provider's request, and undoes what proxies and runtimes have done to it.
  *
@@ -28,7 +23,7 @@ export async function readArrival(
   name: string,
   memory: BodyShare,
 ): Promise<Arrival> {
-  const [request, maxBytes] = [c.req.raw, sourceLimit(options)]
+  const request = c.req.raw
   const announced = Number(request.headers.get('content-length'))
   // a runtime that has inflated the body may leave the length as it was
   const isSmall =
@@ -36,8 +31,8 @@ export async function readArrival(
     announced <= freeBytes &&
     !['transfer-encoding', 'content-encoding'].some((header) => request.headers.has(header))
   const body = await (isSmall
-    ? readBytes(request, maxBytes)
-    : memory.collect(partsOf(request, maxBytes), maxBytes))
+    ? readBytes(request, maxSourceBytes)
+    : memory.collect(partsOf(request, maxSourceBytes), maxSourceBytes))
   const headers = withoutRepeats(request.headers)
   const compression = compressionOf(body, headers)
   let inflated: Promise<Uint8Array> | undefined
@@ -46,8 +41,8 @@ export async function readArrival(
     body,
     inflated: async () =>
       compression &&
-      (inflated ??= memory.reserve(Math.min(maxBytes, body.length * maxRatio), () =>
-        inflate(body, compression, maxBytes),
+      (inflated ??= memory.reserve(Math.min(maxSourceBytes, body.length * maxRatio), () =>
+        inflate(body, compression, maxSourceBytes),
       )),
     urls: () => addressesOf(c, options, name),
     now: options.ports.clock.date(),

@@ -25,7 +25,7 @@ describe.each([
   ['workerd', inWorkerd],
 ])('the edge app for %s', (name, createEdge) => {
   it('refuses settings for the API, and jobs, which it would ignore', () => {
-    expect(() => createEdge(ports, { api: { maxBodyBytes: 1 } } as object)).toThrow(/api.*use `createApp`/)
+    expect(() => createEdge(ports, { api: { allowedOrigins: [] } } as object)).toThrow(/api.*use `createApp`/)
     expect(() => createEdge(ports, { deployment() {} } as object)).toThrow(/deployment.*use `defineApp`/)
   })
 

@@ -208,23 +208,8 @@ describe('the settings of the app', () => {
     expect(() => appWith({ rootKey: key })).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
   })
 
-  it.each([0, -1, 1.5, Number.NaN])('refuse the body limit %s', (maxBodyBytes) => {
-    expect(() => appWith({ maxBodyBytes })).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
-  })
-
-  it('refuse a hook that would never be called', () => {
-    expect(() => appWith({ afterPublish() {} } as object)).toThrow(/afterPublish.*use `onNewWork`/)
-  })
-
-  it('take another body limit', async () => {
-    const { api } = appWith({ maxBodyBytes: 10 })
-    const path = `/v1/streams/${freshName()}/events`
-    await expectJson(await api.call('POST', path, '{"type":"a","data":"12345678"}'), 201)
-    await expectProblem(
-      await api.call('POST', path, '{"type":"a","data":"123456789"}'),
-      'BODY_TOO_LARGE',
-      'data',
-    )
+  it.each(['afterPublish', 'gate', 'maxBodyBytes'])('refuse %s, which would have no effect', (name) => {
+    expect(() => appWith({ [name]: 1 })).toThrow(`${name} is not an option: use `)
   })
 
   it('store no secret where no sealer is given, and say how to set a key', async () => {

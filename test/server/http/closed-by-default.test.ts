@@ -74,9 +74,9 @@ it('`workRoutes` checks keys in an app of your own', async () => {
   expect((await app.request('/v1/queues', bearer(rootKey))).status).toBe(200)
 })
 
-it("a gate that gives no grant lets nobody in, whatever the host's variables hold", async () => {
+it("a grant in the host's variables lets nobody in", async () => {
   const gate = createGate({ db: shared.db, rootKey, ports })
-  const api = wholeApp({ db: shared.db, gate: { ...gate, middleware: (_, next) => next() } })
+  const api = wholeApp({ db: shared.db })
   const { grant } = (await gate.identify(rootKey))!
   const host = new Hono<{ Variables: { grant: object } }>()
   host.use((c, next) => {

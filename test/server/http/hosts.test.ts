@@ -1,5 +1,4 @@
-// What an app around the API, or a gate of its own, can rely on.
-import { AsyncLocalStorage } from 'node:async_hooks'
+// What an app around the API can rely on.
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { serve } from '@hono/node-server'
@@ -7,8 +6,6 @@ import { Hono } from 'hono'
 import { cors } from 'hono/cors'
 import { inspectRoutes } from 'hono/dev'
 import { expect, it, onTestFinished } from 'vitest'
-import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
-import { createGate } from '../../../src/server/http/auth.ts'
 import { useDatabase } from '../../webhooks/inbound/support/site.ts'
 import { rootKey, wholeApp } from './support/whole-app.ts'
 
@@ -20,28 +17,6 @@ const publish = { method: 'POST', headers, body: '{"type":"t","data":1}' }
 async function statusesOf(app: Pick<Hono, 'request'>, path: string): Promise<number[]> {
   return [(await app.request(path)).status, (await app.request(path, { headers })).status]
 }
-
-it('the middleware of a given gate runs once, around the route', async () => {
-  const inner = createGate({ db: shared.db, rootKey, ports: createSystemPorts() })
-  const user = new AsyncLocalStorage<string>()
-  const seen: unknown[] = []
-  const api = wholeApp({
-    db: shared.db,
-    onNewWork: () => void seen.push(user.getStore()),
-    gate: {
-      ...inner,
-      middleware: (c, next) =>
-        inner.middleware(c, async () => {
-          await user.run('ada', next)
-          seen.push(c.res.status)
-        }),
-    },
-  })
-  api.get('/v1/added', (c) => c.body(null, 202))
-  await api.request('/v1/streams/s/events', publish)
-  for (const path of ['/v1/queues/none', '/v1/added', '/healthz']) await statusesOf(api, path)
-  expect(seen).toEqual(['ada', 201, 404, 202])
-})
 
 it("a refusal leaves the host's variables as they were", async () => {
   const seen: unknown[] = []

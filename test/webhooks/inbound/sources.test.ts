@@ -175,19 +175,19 @@ it('I3: rejections are counted by reason, and written at most once in ten second
 })
 
 it('I3: a body over the limit gets a 413 without being read to its end', async () => {
-  const small = open({ maxBodyBytes: 100 })
-  const { name, signed } = await small.add('github')
-  expect((await small.post(name, await signed(`"${'x'.repeat(98)}"`))).status).toBe(200)
+  const limit = 4 * 1024 * 1024
+  const { name, signed } = await site.add('github')
+  expect((await site.post(name, await signed(`"${'x'.repeat(limit - 2)}"`))).status).toBe(200)
   for (const [bytes, headers] of [
-    [1, { 'content-length': '101' }],
-    [101, {}],
+    [1, { 'content-length': String(limit + 1) }],
+    [limit + 1, {}],
   ] as const) {
     const body = new ReadableStream({ start: (controller) => controller.enqueue(new Uint8Array(bytes)) })
     expect(
-      (await small.post(name, { method: 'POST', headers, body, duplex: 'half' } as RequestInit)).status,
+      (await site.post(name, { method: 'POST', headers, body, duplex: 'half' } as RequestInit)).status,
     ).toBe(413)
   }
-  expect((await small.client.sources.get(name)).rejections).toMatchObject([{ reason: 'too_large', count: 2 }])
+  expect((await site.client.sources.get(name)).rejections).toMatchObject([{ reason: 'too_large', count: 2 }])
 })
 
 it('erasing a tenant closes its sources, and forgets their ids', async () => {

@@ -2,7 +2,7 @@ import type { eventRoutes } from '../../../base/api/routes/events.ts'
 import { withoutInternalHeaders } from '../../../events/streams/internal-headers.ts'
 import { publishEvents } from '../../../events/streams/publish-events.ts'
 import { isParsed } from '../../../events/streams/validate-event.ts'
-import { dataLimits, readBody } from '../body.ts'
+import { dataBodyBytes, maxDataBytes, readBody } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { parsePublishBody } from '../publish-body.ts'
 import type { Appended, Handler, Handlers } from '../resource.ts'
@@ -22,9 +22,8 @@ export function eventHandlers(options: AppOptions): Handlers<typeof eventRoutes>
 }
 
 function publish(options: AppOptions): Handler<'POST /v1/streams/:stream/events', Appended> {
-  const { maxDataBytes, maxBytes } = dataLimits(options)
   return async (c) => {
-    const body = await readBody(c.req.raw, { maxBytes, ndjson: true })
+    const body = await readBody(c.req.raw, { maxBytes: dataBodyBytes, ndjson: true })
     const view = viewOf(c)
     const { events, single } = parsePublishBody(body, maxDataBytes)
     // a customer must not get past the app's schema, or silence the alerts of its runs

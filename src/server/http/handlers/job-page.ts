@@ -3,7 +3,7 @@ import { parseBody } from '../../../base/api/parse-body.ts'
 import type { jobPageRoutes } from '../../../base/api/routes/job-page.ts'
 import { sendMessages } from '../../../work/queues/send-messages.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
-import { dataLimits, readBody, readOptionalObject } from '../body.ts'
+import { dataBodyBytes, readBody, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { changeFailures } from '../job-lists/change-failures.ts'
 import { listFailures } from '../job-lists/list-failures.ts'
@@ -35,10 +35,9 @@ export function jobPageHandlers(options: AppOptions): Handlers<typeof jobPageRou
     'POST /v1/jobs/:job/failures/retry': change('retry'),
     'POST /v1/jobs/:job/failures/cancel': change('cancel'),
     async 'POST /v1/jobs/:job/runs'(c) {
-      const { maxDataBytes, maxBytes } = dataLimits(options)
-      const { text } = await readBody(c.req.raw, { maxBytes })
+      const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
       const job = c.req.param('job')
-      const message = await messageOfRun(db, job, options.jobs?.(job), parseRun(text, maxDataBytes))
+      const message = await messageOfRun(db, job, options.jobs?.(job), parseRun(text))
       const traceparent = c.req.header('traceparent')
       const { messages } = await sendMessages(dbOf(c, db), job, [message], { traceparent })
       return c.json(messages[0], 201)

@@ -12,7 +12,7 @@ import { assertTenant } from '../../../base/names/labels.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
 import { afterRouting } from '../../../work/steps/await-routing.ts'
 import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../../work/steps/control-runs.ts'
-import { dataLimits, readBody, readOptionalObject, toObject } from '../body.ts'
+import { dataBodyBytes, readBody, readOptionalObject, toObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { issueRunToken } from '../issue-token.ts'
 import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
@@ -79,7 +79,7 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     'GET /v1/jobs/:job/runs/:run/attempts': async (c, query) =>
       c.json({ attempts: await readAttempts(db, (await findRun(options, c, query)).id) }),
     async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
-      const { text } = await readBody(c.req.raw, dataLimits({}))
+      const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
       const { name } = parseBody(signalBody, toObject(text))
       const { job, id } = await findRun(options, c, query)
       const value = objectSlices(text, 'body').get('value') ?? 'null'

@@ -24,7 +24,7 @@ import {
   type SettleOptions,
 } from '../../../work/queues/settle-messages.ts'
 import { updateMessage } from '../../../work/queues/update-message.ts'
-import { dataLimits, readBody } from '../body.ts'
+import { dataBodyBytes, readBody } from '../body.ts'
 import { dbOf } from '../repeats.ts'
 import { claim } from './claim.ts'
 import type { AppOptions } from '../context.ts'
@@ -47,18 +47,18 @@ export function queueMessageHandlers(options: AppOptions): Handlers<typeof queue
     'PATCH /v1/queues/:queue/messages/:id': change(options),
     'DELETE /v1/queues/:queue/messages/:id': cancel(options),
     'POST /v1/queues/:queue/claim': claim(options),
-    'POST /v1/queues/:queue/ack': settleEach(options, heldBody, async (...given) =>
+    'POST /v1/queues/:queue/ack': settleEach(heldBody, async (...given) =>
       toHeld(await ackMessages(db, ...given)),
     ),
-    'POST /v1/queues/:queue/return': settleEach(options, heldBody, async (...given) =>
+    'POST /v1/queues/:queue/return': settleEach(heldBody, async (...given) =>
       toHeld(await returnMessages(db, ...given)),
     ),
-    'POST /v1/queues/:queue/retry': settleEach(options, retryBody, async (...given) => {
+    'POST /v1/queues/:queue/retry': settleEach(retryBody, async (...given) => {
       const outcomes = await retryMessages(db, ...given)
       return outcomes.map((outcome) => ({ held: outcome !== 'lost', dead: outcome === 'dead' }))
     }),
     'POST /v1/queues/:queue/extend': extend(options),
-    'POST /v1/queues/:queue/fail': settleEach(options, failBody, async (...given) =>
+    'POST /v1/queues/:queue/fail': settleEach(failBody, async (...given) =>
       toHeld(await failMessages(db, ...given)),
     ),
   }
@@ -89,10 +89,9 @@ function numberOf(c: MessageContext): number {
 }
 
 function change(options: AppOptions): Handler<'PATCH /v1/queues/:queue/messages/:id'> {
-  const { maxDataBytes, maxBytes } = dataLimits(options)
   return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes })
-    const wanted = parseMessageChange(text, maxDataBytes)
+    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+    const wanted = parseMessageChange(text)
     if (!(await updateMessage(options.db, c.req.param('queue'), numberOf(c), wanted)))
       throw notWaiting(
         await messageOf(options.db, c),
@@ -115,10 +114,9 @@ function notWaiting({ id }: WaitingMessage, orElse = ''): MillraceError {
 }
 
 function send(options: AppOptions): Handler<'POST /v1/queues/:queue/messages'> {
-  const { maxDataBytes, maxBytes } = dataLimits(options)
   return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes })
-    const { messages, single } = parseMessages(text, maxDataBytes)
+    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+    const { messages, single } = parseMessages(text)
     const sent = await sendMessages(dbOf(c, options.db), c.req.param('queue'), messages, {
       traceparent: c.req.header('traceparent'),
     })
@@ -134,12 +132,11 @@ function toHeld(leases: boolean[]): object[] {
 }
 
 function settleEach<Item extends Held>(
-  options: AppOptions,
   shape: Schema<Item>,
   run: Settle<Item>,
 ): Handler<string, QueueChanged> {
   return async (c) => {
-    const items = await readItems(c.req.raw, options, shape)
+    const items = await readItems(c.req.raw, shape)
     let hasTarget = false
     const outcomes = await run(c.req.param('queue') ?? '', items, { onTarget: () => (hasTarget = true) })
     return { response: c.json({ results: results(items, outcomes) }), hasTarget }
@@ -150,7 +147,7 @@ function settleEach<Item extends Held>(
 function extend(options: AppOptions): Handler<'POST /v1/queues/:queue/extend'> {
   return async (c, query) => {
     const leaseMs = integer(query, 'leaseMs')
-    const items = await readItems(c.req.raw, options, heldBody)
+    const items = await readItems(c.req.raw, heldBody)
     const leases = await extendMessages(options.db, c.req.param('queue'), items, { leaseMs })
     return c.json({ results: results(items, toHeld(leases)) })
   }
@@ -161,12 +158,8 @@ function results(items: Held[], outcomes: object[]): object[] {
 }
 
 /** Ten thousand leases take almost a megabyte, so these requests have the same limit as those with data. */
-async function readItems<Item extends Held>(
-  request: Request,
-  options: AppOptions,
-  shape: Schema<Item>,
-): Promise<Item[]> {
-  const { text } = await readBody(request, { maxBytes: dataLimits(options).maxBytes })
+async function readItems<Item extends Held>(request: Request, shape: Schema<Item>): Promise<Item[]> {
+  const { text } = await readBody(request, { maxBytes: dataBodyBytes })
   const value = parseJson(text, 'body')
   if (!Array.isArray(value)) throw invalidInput('body', 'must be a list of {id, lease}')
   const items = parseBody(list(shape), value)

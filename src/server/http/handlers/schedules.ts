@@ -13,7 +13,7 @@ import { runNow } from '../../../work/schedules/run-now.ts'
 import type { NewSchedule, Schedule } from '../../../work/schedules/schedule.ts'
 import { isLongerThan } from '../../../base/errors/text.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
-import { dataLimits, readBody, readOptionalObject } from '../body.ts'
+import { dataBodyBytes, maxDataBytes, readBody, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
@@ -47,10 +47,9 @@ function list({ db }: AppOptions): Handler<'GET /v1/schedules'> {
 }
 
 function put(options: AppOptions): Handler<'PUT /v1/schedules/:name'> {
-  const { maxDataBytes, maxBytes } = dataLimits(options)
   return async (c) => {
-    const body = await readBody(c.req.raw, { maxBytes })
-    const schedule = parseSchedule(body.text, maxDataBytes)
+    const body = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+    const schedule = parseSchedule(body.text)
     const stored = await putSchedule(options.db, c.req.param('name'), schedule)
     const answer = { ...stored, nextTimes: boundariesFrom(timingOf(stored), stored.nextAt, 3) }
     return jsonText(c, scheduleText(answer))
@@ -58,7 +57,7 @@ function put(options: AppOptions): Handler<'PUT /v1/schedules/:name'> {
 }
 
 /** The data is cut out of the text, as for events. */
-function parseSchedule(body: string, maxDataBytes: number): NewSchedule {
+function parseSchedule(body: string): NewSchedule {
   const { data: _, ...rest } = parseBody(scheduleBody, parseJson(body, 'body', 1))
   const members = objectSlices(body, 'body')
   objectSlices(members.get('target') ?? '{}', 'target')

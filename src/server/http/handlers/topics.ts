@@ -8,7 +8,7 @@ import {
   publishToTopic,
   unbindQueue,
 } from '../../../work/queues/topics.ts'
-import { dataLimits, readBody } from '../body.ts'
+import { dataBodyBytes, readBody } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { parseMessages } from '../message-body.ts'
 import { pageLimit, single } from '../query.ts'
@@ -45,10 +45,9 @@ function show({ db }: AppOptions): Handler<'GET /v1/topics/:topic'> {
 }
 
 function publish(options: AppOptions): Handler<'POST /v1/topics/:topic/messages'> {
-  const { maxDataBytes, maxBytes } = dataLimits(options)
   return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes })
-    const { messages } = parseMessages(text, maxDataBytes)
+    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+    const { messages } = parseMessages(text)
     const { queueIds, sent } = await publishToTopic(dbOf(c, options.db), c.req.param('topic'), messages, {
       traceparent: c.req.header('traceparent'),
     })

@@ -12,7 +12,7 @@ import { withPublicKey } from '../../../webhooks/registry/public-key.ts'
 import { readQuota } from '../../../webhooks/registry/quota.ts'
 import { updateWebhook } from '../../../webhooks/registry/update-webhook.ts'
 import { usualHeaderPrefix } from '../../../webhooks/registry/usual-header-prefix.ts'
-import { dataLimits, readBody, readJsonObject, smallBodyBytes, toObject } from '../body.ts'
+import { dataBodyBytes, readBody, readJsonObject, smallBodyBytes, toObject } from '../body.ts'
 import { notifyHost, type AppOptions, type WebhookInfo } from '../context.ts'
 import { typesUnderLink } from '../portal-types.ts'
 import { boolean, single, integer } from '../query.ts'
@@ -64,7 +64,7 @@ function importMany(options: AppOptions): Handler<'POST /v1/webhooks/import'> {
   const rules = { sealer: options.sealer, policy: options.targetPolicy, formats: options.formats }
   return async (c) => {
     const view = viewOf(c)
-    const body = toObject((await readBody(c.req.raw, dataLimits({}))).text)
+    const body = toObject((await readBody(c.req.raw, { maxBytes: dataBodyBytes })).text)
     const results = await importWebhooks(options.db, body as never, rules, {
       most: view.tenant === null ? undefined : maxOfCustomer,
       by: actorOf(c),
