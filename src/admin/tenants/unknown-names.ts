@@ -1,4 +1,4 @@
-// A deletion under a misspelled name succeeds, and the data stays. Programs rely on that success, so they only get a warning.
+// A deletion under a misspelled name succeeds, and the data stays. A repeated deletion has to succeed too, so both only get a warning.
 import { sql } from 'drizzle-orm'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Db } from '../../postgres/db/port.ts'

@@ -169,7 +169,7 @@ export interface App<Env = Variables> {
    *
    * Only verified requests start jobs that have this stream in `on` (I4).
    *
-   * - Events from before 0.2.0 have no recorded origin, so their headers decide.
+   * - If an earlier release has stored an event without its origin, its headers decide.
    * - A publish gets a 400 if its header `source` names one of the stream's sources. Other values are yours to use.
    *
    * @example

@@ -57,7 +57,7 @@ export function hasNameOf({ tables: { schedules: s } }: Executor, names: StoredN
  * The name to put a schedule under. `a:b:c` may be the cron of that job, a schedule of `a` or of `a:b`, or one that somebody
  * has put. One statement.
  *
- * `twin` is a second schedule of the same tenant, which a process of 0.9.0 has put under the usual name.
+ * `twin` is a second schedule of the same tenant, which an earlier release has stored under the usual name.
  *
  * @throws CONFLICT without a tenant, if several tenants have the name
  */

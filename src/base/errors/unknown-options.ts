@@ -1,4 +1,4 @@
-// For options that can't use `assertFields`, because programs that pass unknown ones must keep working.
+// For options that can't use `assertFields`, because correct programs pass objects with more fields than a call reads.
 import type { Warner } from './misspelled-tenant.ts'
 
 /** The fields of an option. One with fields of its own has them as its value. */

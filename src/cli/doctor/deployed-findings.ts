@@ -77,7 +77,7 @@ function readAddress(text: string): string {
   return `${url.origin}${url.pathname}`.replace(/(?<!\/)\/+$/, '')
 }
 
-/** Null: the server is no app from `defineApp`, or one of an early version. */
+/** Null: the server is no app from `defineApp`. */
 async function diagnose(app: DeployedApp): Promise<Diagnosis | null> {
   const answer = await app.call('GET', '/v1/doctor')
   if (answer.status === 200 && typeof answer.body.wokenBy === 'string')

@@ -24,7 +24,7 @@ export interface ConsumerNames {
 
 /** What a consumer's attempts pass on to each other. */
 export interface Memory {
-  /** Not `pace`, where 0.5.0 keeps other figures. */
+  /** Not `pace`: an earlier release may have stored other figures under that name. */
   timing?: Learnt
   /** The replay whose sends have been logged. */
   warnedOf?: string

@@ -117,8 +117,7 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
    *   To start at once, set a `timeoutMs` that fits: 20,000 by default.
    * - The steps of hooks are retried too. A job that you call follows its own options.
    * - When you add the option, runs and steps that wait for a retry fail. What was started with it is safe from
-   *   all code, also that of earlier releases. When you remove it, runs that were sent or started with it keep
-   *   `maxAttempts: 1`.
+   *   all code. When you remove it, runs that were sent or started with it keep `maxAttempts: 1`.
    */
   atMostOnce?: boolean
   /**
