@@ -283,7 +283,7 @@ export const unlisted: Section = {
     page(
       '/reference/compatibility',
       'Compatibility',
-      'deprecated forms, old releases, and guarantees beside them',
+      'upgrades from old releases, and the guarantees for their data',
     ),
   ],
 }
