@@ -194,7 +194,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     const page = await site.open('/')
     await figure(page, 'Dead letters', '1').waitFor()
     await search(page, 'msg_1_77')
-    await page.getByText('Message 77 is not in this database').waitFor()
+    await page.getByText('Message 77 was not found').waitFor()
     await search(page, String(receiver.requests.at(-1)?.headers['webhook-id']))
     await page.getByText('Dead letter in the queue pdfs').waitFor()
     await page.getByRole('link', { name: /^Message \d/ }).click()

@@ -91,6 +91,13 @@ describe('drizzle-kit in a clone', slowly, () => {
     expect(await query(other, `select from pg_namespace where nspname = 'millrace'`)).toEqual([])
   })
 
+  it('`migrate` stops if MILLRACE_DATABASES is set beside DATABASE_URL', async () => {
+    const url = await databaseOfTest()
+    const cwd = projectWith({ '.env': `DATABASE_URL=${url}\nMILLRACE_DATABASES=home=${url}` })
+    await expect(migrateIn(cwd)).rejects.toThrow('MILLRACE_DATABASES is no longer supported')
+    expect(await query(url, `select from pg_namespace where nspname = 'millrace'`)).toEqual([])
+  })
+
   it('`migrate` stops if .env and .env.local name two databases', async () => {
     const [url, other] = [await databaseOfTest(), await databaseOfTest()]
     const cwd = projectWith({ '.env': `DATABASE_URL=${other}`, '.env.local': `DATABASE_URL=${url}` })

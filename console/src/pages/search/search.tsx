@@ -130,14 +130,14 @@ function Results({ q, results, isCapped }: { q: string; results: Result[]; isCap
   const message = /^msg_\d+_(\d+)$/.exec(q)?.[1]
   if (first === undefined && message !== undefined)
     return (
-      <Empty title={`Message ${message} is not in this database`}>
+      <Empty title={`Message ${message} was not found`}>
         This is the <code>webhook-id</code> of a request to a queue’s target. A message is deleted when it
         succeeds or is cancelled, so look for this id in the target’s log.
       </Empty>
     )
   if (first === undefined)
     return (
-      <Empty title={isCapped ? 'Nothing found so far' : 'Nothing found in this database'}>
+      <Empty title={isCapped ? 'Nothing found so far' : 'Nothing found'}>
         Search for an event’s key, such as <code>order 1042</code>, a tenant’s name or description, the id of
         a webhook or a run, a dedupe key, a text in a run’s input, or the whole <code>webhook-id</code> header
         of a delivery. Test events and deleted events can’t be found.
