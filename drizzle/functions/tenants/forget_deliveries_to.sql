@@ -38,12 +38,8 @@ BEGIN
       SELECT n."offset" FROM "millrace"."deliveries" n
         WHERE n.webhook_id = f.id AND n.unit = f.unit AND n.state <> 'dead' ORDER BY n."offset" LIMIT 1) head
     WHERE d.webhook_id = f.id AND d."offset" = head."offset" AND d.state = 'blocked';
-  UPDATE "millrace"."webhooks" w
-    SET lease_version = w.lease_version + 1, saturated = false,
-        due_at = (SELECT min(d.due_at) FROM "millrace"."deliveries" d
-          WHERE d.webhook_id = w.id AND d.state = 'retrying')
-    WHERE w.id = ANY (v_ids);
-  PERFORM "millrace"."wake_webhook"(i.id) FROM unnest(v_ids) AS i (id);
+  UPDATE "millrace"."webhooks" w SET lease_version = w.lease_version + 1 WHERE w.id = ANY (v_ids);
+  PERFORM "millrace"."settle_webhook"(i.id) FROM unnest(v_ids) AS i (id);
   RETURN true;
 END
 $$;

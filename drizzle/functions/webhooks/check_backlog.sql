@@ -1,7 +1,7 @@
 -- Goes through all webhooks of these streams, and adds those that the backlog lacks. That sets the backlog up for a stream with a
 -- history, and later is a safety net. It leaves a stream alone whose last check has ended less than p_check_after ago.
 --
--- 0.7.0 stored a pause as `saturated`, and could leave that flag behind. So it clears the flag of a webhook that has had a pause.
+-- 0.7.0 stored a pause as `saturated`, and could leave that flag behind. So it settles a webhook that has the flag and has had a pause.
 -- If the flag was right, that costs one claim, whose worker sets it again.
 --
 -- A call checks about 5,000 webhooks, and the next call of any worker goes on from `routed_streams.checked_id`.
@@ -53,9 +53,7 @@ BEGIN
     PERFORM "millrace"."add_to_backlog"(v_page.ids, v_page.lines);
     IF v_page.doubtful_ids IS NOT NULL THEN
       v_cleared := ARRAY(SELECT w.id FROM "millrace"."webhooks" w WHERE w.id = ANY (v_page.doubtful_ids) FOR UPDATE SKIP LOCKED);
-      -- setting `due_at` lets keep_pause correct it
-      UPDATE "millrace"."webhooks" w SET saturated = false, due_at = w.due_at WHERE w.id = ANY (v_cleared);
-      PERFORM "millrace"."wake_webhook"(i.id) FROM unnest(v_cleared) AS i (id);
+      PERFORM "millrace"."settle_webhook"(i.id) FROM unnest(v_cleared) AS i (id);
     END IF;
     o_more := v_page.count = v_room;
     UPDATE "millrace"."routed_streams" r

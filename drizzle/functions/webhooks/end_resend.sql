@@ -49,12 +49,10 @@ BEGIN
   v_offset := greatest(v_webhook."offset", v_resend.origin);
   UPDATE "millrace"."webhooks" w
     SET "offset" = v_offset, settled = "millrace"."join_settled"(v_offset, v_resend.settled, v_webhook.settled), resend = NULL,
-      lease_token = NULL, lease_until = NULL, lease_version = w.lease_version + 1, saturated = false, updated_at = clock_timestamp()
+      lease_token = NULL, lease_until = NULL, lease_version = w.lease_version + 1, updated_at = clock_timestamp()
     WHERE w.id = p_id;
   PERFORM "millrace"."restore_deliveries"(p_id);
-  UPDATE "millrace"."webhooks" w
-    SET due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
-    WHERE w.id = p_id;
+  PERFORM "millrace"."settle_webhook"(p_id);
   RETURN true;
 END
 $$;

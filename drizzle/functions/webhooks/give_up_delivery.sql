@@ -32,10 +32,8 @@ BEGIN
       SELECT h."offset" FROM "millrace"."deliveries" h
         WHERE h.webhook_id = p_id AND h.unit BETWEEN v_row.unit AND v_row.unit AND h.state <> 'dead'
         ORDER BY h.unit, h."offset" LIMIT 1);
-  UPDATE "millrace"."webhooks" w SET lease_version = w.lease_version + p_step, saturated = false, due_at = (
-      SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
-    WHERE w.id = p_id;
-  PERFORM "millrace"."wake_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
+  UPDATE "millrace"."webhooks" w SET lease_version = w.lease_version + p_step WHERE w.id = p_id;
+  PERFORM "millrace"."settle_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
   RETURN true;
 END
 $$;

@@ -62,8 +62,7 @@ BEGIN
         recovered_through = CASE WHEN o_has_more THEN v_through END,
         recovering_until = coalesce(v_pause_until, CASE WHEN v_webhook.through IS NOT NULL THEN clock_timestamp() + interval '5 seconds' END),
         slowed_until = greatest(nullif(w.slowed_until, w.recovering_until),
-          CASE WHEN o_resent > 0 OR w.slowed_until = w.recovering_until THEN v_pause_until END),
-        due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
+          CASE WHEN o_resent > 0 OR w.slowed_until = w.recovering_until THEN v_pause_until END)
       WHERE w.id = p_id;
   END IF;
   o_turned_on := v_webhook.is_disabled AND NOT o_has_more;
@@ -71,7 +70,7 @@ BEGIN
     UPDATE "millrace"."webhooks" w SET state = 'active', state_reason = NULL, disable_after = NULL, updated_at = clock_timestamp()
       WHERE w.id = p_id;
   END IF;
-  PERFORM "millrace"."wake_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
+  PERFORM "millrace"."settle_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
   o_stream_id := v_webhook.stream_id;
   o_tenant := v_webhook.tenant;
   RETURN NEXT;

@@ -2,8 +2,8 @@
 -- Forgets a claim unless one of its webhooks is still leased, or has work that nobody could take (p_waiting). All others are
 -- found by their next event or retry. Returns false if another worker is reviewing some of the claims at this moment.
 --
--- The caller may lack a webhook's format, and can't tell then whether it has work. So a webhook with a format in code is made
--- due instead, which only those see who can take it (W11).
+-- The caller may lack a webhook's format, and can't tell then whether it has work. So settle_webhook makes a webhook with a
+-- format in code due instead, which only those see who can take it (W11).
 CREATE OR REPLACE FUNCTION "millrace"."review_leases"(p_tokens uuid[], p_waiting text[]) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) AS $$
@@ -40,9 +40,7 @@ BEGIN
   SELECT array_agg(i.id) FILTER (WHERE i.id IS NOT NULL), bool_or(c.locked) INTO v_left, v_locked
     FROM claim c CROSS JOIN unnest(c.left_ids) AS i (id);
   IF v_left IS NOT NULL THEN
-    UPDATE "millrace"."webhooks" w SET due_at = least(w.due_at, now())
-      WHERE w.id = ANY (v_left) AND ("millrace"."events_after"(w.stream_id, w.tenant, w."offset")).o_first IS NOT NULL;
-    PERFORM "millrace"."wake_webhook"(i.id) FROM unnest(v_left) AS i (id);
+    PERFORM "millrace"."settle_webhook"(i.id) FROM unnest(v_left) AS i (id);
   END IF;
   RETURN cardinality(v_tokens) = cardinality(p_tokens) AND v_locked IS NOT TRUE;
 END

@@ -15,7 +15,6 @@ BEGIN
     SET state = 'dead', due_at = NULL, format_error = NULL, format_failing_since = NULL, updated_at = clock_timestamp(),
         is_given_up = true, has_one_try = NULL, last_error = 'skipped by a seek' || coalesce('; last error: ' || d.last_error, '')
     WHERE d.webhook_id = p_id AND d.state <> 'dead';
-  UPDATE "millrace"."webhooks" w SET due_at = NULL WHERE w.id = p_id;
   RETURN 0;
 END
 $$;

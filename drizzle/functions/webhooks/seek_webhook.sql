@@ -32,6 +32,7 @@ BEGIN
     SELECT w.id, p_offset, w.types, w.filter FROM "millrace"."webhooks" w WHERE w.id = p_id;
   v_waiting := "millrace"."seek_deliveries"(p_id, p_offset, p_skip);
   UPDATE "millrace"."webhooks" w SET "offset" = p_offset, settled = NULL, resend = v_resend WHERE w.id = p_id;
+  PERFORM "millrace"."settle_webhook"(p_id);
   RETURN v_waiting;
 END
 $$;

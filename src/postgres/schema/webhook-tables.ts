@@ -77,7 +77,7 @@ export function webhookTables(schema: PgSchema) {
       metadata: verbatimJson('metadata'),
       /** Low-water mark: every matching event up to here is delivered, or has a row in `deliveries`. */
       offset: bigint('offset', { mode: 'number' }).notNull(),
-      /** When the webhook's next retry is due, updated by each flush; null: none. During a pause, its end: see keep_pause.sql. */
+      /** When the webhook's next retry is due, set by each flush and by settle_webhook.sql; null: none. During a pause, its end: see keep_pause.sql. */
       dueAt: timestamptz('due_at'),
       /** So many deliveries have failed that new events wait in the stream until a retry makes room. */
       saturated: boolean('saturated').notNull().default(false),

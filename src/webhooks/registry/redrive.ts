@@ -16,6 +16,7 @@ import { noWebhook } from './get-webhook.ts'
 import { getFate } from './log/list-deliveries.ts'
 import type { DeliveryReader } from './log/read-content.ts'
 import { hasShownType } from './log/shown-types.ts'
+import { settleAfter } from './settle-after.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { storedEvents } from '../../events/streams/stored-events.ts'
 
@@ -167,17 +168,16 @@ async function sendAgain(on: Executor, id: string, offset: number, reader: Deliv
   const { webhooks, webhookSpans, deliveries } = on.tables
   await runQuery(
     on,
-    sql`with target as (
-        update ${webhooks} w set due_at = clock_timestamp() where w.id = ${id}::text returning w.id
-      ), again as (
+    sql`with target as (select w.id from ${webhooks} w where w.id = ${id}::text for no key update),
+      again as (
         insert into ${deliveries} (webhook_id, "offset", state, due_at)
-        select t.id, ${offset}::bigint, 'retrying', clock_timestamp() from target t on conflict do nothing
+        select t.id, ${offset}::bigint, 'retrying', clock_timestamp() from target t on conflict do nothing returning 1
       ), taken as (
         update ${webhookSpans} s set taken = array_append(s.taken, ${offset}::bigint) from target t
         where ${isPassedOver}::boolean and s.webhook_id = t.id and s.skipped and s.after = (
           select max(o.after) from ${webhookSpans} o where o.webhook_id = t.id and o.after < ${offset}::bigint)
       )
-      select ${qualified(on, 'wake_webhook')}(t.id), ${owe(on, offset)} from target t`,
+      select ${settleAfter(on, sql`t.id`, 'again')}, ${owe(on, offset)} from target t`,
   )
 }
 
@@ -228,10 +228,8 @@ async function revive(
           state = 'retrying', due_at = clock_timestamp(), is_given_up = null, has_one_try = null, ${plan}
         where ${wanted} and d."offset" between (select c.first from chosen c) and (select c.last from chosen c)
           and ${isThere} returning 1
-      ), due as (
-        update ${webhooks} w set due_at = clock_timestamp() from chosen c where w.id = ${id}::text and c.found > 0
       )
-      select (select count(*)::integer from moved) as moved, c.found, ${qualified(on, 'wake_webhook')}(t.id)
+      select (select count(*)::integer from moved) as moved, c.found, ${settleAfter(on, sql`t.id`, 'moved')}
         ${one && sql`, case when c.found > 0 then ${owe(on, one.offset)}::text end`}
       from t, chosen c`,
   )

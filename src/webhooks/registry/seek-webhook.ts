@@ -89,12 +89,12 @@ async function move(
       ), place as materialized (select f.*, ${to} as "to" from found f),
       moved as (
         update ${webhooks} w set lease_token = null, lease_until = null, lease_version = w.lease_version + 1,
-          saturated = false, updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
+          updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
         from place p where w.id = p.id and p."to" <= p.last returning w.id, w.stream_id, w.tenant
       ), ${forgetSpans(on, changed)}
       select p."to"::text, p.last::text, p."to" < p."from" as is_back,
         (select ${qualified(on, 'seek_webhook')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
-        ${qualified(on, 'wake_webhook')}(p.id), ${qualified(on, 'wake_stream')}(p.stream_id),
+        ${qualified(on, 'wake_stream')}(p.stream_id),
         ${audited(on, 'webhook.updated', 'moved', by, fields)} as audited
       from place p`,
   )

@@ -22,7 +22,7 @@ export async function stopResend(db: Db, id: string, options: TxOption & ByOptio
     sql`with ended as materialized (select ${qualified(on, 'end_resend')}(${id}::text, 0::bigint) as was_running),
       stopped as materialized (
         select w.id, w.stream_id, w.tenant from ${on.tables.webhooks} w, ended e where w.id = ${id}::text and e.was_running)
-      select ${qualified(on, 'wake_webhook')}(s.id), ${qualified(on, 'wake_stream')}(s.stream_id),
+      select ${qualified(on, 'wake_stream')}(s.stream_id),
         ${audited(on, 'webhook.updated', 'stopped', options.by, { offset: sql`true` })} as audited
       from stopped s`,
   )

@@ -16,6 +16,7 @@ import { isWebhookId } from './webhook-id.ts'
 import { columnOf, storedValue, type Column, type StoredField } from './stored-fields.ts'
 import { headersAfter, keepingSecretHeaders } from './secret-headers.ts'
 import { checkedChange, type WithSecretUrl } from './secret-url.ts'
+import { settleAfter } from './settle-after.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { assertWithoutTenant } from './all-tenants.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
@@ -56,11 +57,10 @@ export async function updateWebhook(
   if (checked.url !== undefined)
     assignments.push(sql`slowdown_ends_at = null, slowed_until = case
       when recovered_through is not null and recovering_until > now() and slowed_until >= recovering_until then recovering_until end`)
-  // a worker then finds out when the next retry is
-  if (reschedules || checked.url !== undefined)
-    assignments.push(
-      sql`due_at = case when due_at > now() and (${reschedules}::boolean or slowed_until > now()) then now() else due_at end`,
-    )
+  const wake =
+    reschedules || checked.url !== undefined
+      ? settleAfter(on, sql`u.id`, reschedules ? 'sooner' : 'updated')
+      : sql`${qualified(on, 'wake_webhook')}(u.id)`
   const { webhooks, webhookSpans, streams } = on.tables
   const [row] = await runQuery<{ view: string }>(
     on,
@@ -77,7 +77,7 @@ export async function updateWebhook(
       ), ${forgetSpans(on, sql`select * from taking`)}, page as (
         select u.*, s.name as stream_name from updated u join ${streams} s on s.id = u.stream_id
       ), ${headsCte(on)}${reschedules ? sql`, ${bringRetriesForward(on)}` : sql``}
-      select v.view, ${qualified(on, 'wake_webhook')}(u.id), ${qualified(on, 'wake_stream')}(u.stream_id),
+      select v.view, ${wake}, ${qualified(on, 'wake_stream')}(u.stream_id),
         ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked), sql`l.url`)} as audited
       from (${viewSelect(on)}) v cross join updated u cross join locked l`,
   )
@@ -141,7 +141,8 @@ function bringRetriesForward({ tables: { webhooks, deliveries } }: Executor): SQ
       from updated u join ${webhooks} was on was.id = u.id
       where was.schedule_ms::text is distinct from u.schedule_ms::text
     ) u
-    where d.webhook_id = u.id and d.state = 'retrying' and (d.due_at > ${dueAt} or d.early_from is not null))`
+    where d.webhook_id = u.id and d.state = 'retrying' and (d.due_at > ${dueAt} or d.early_from is not null)
+    returning 1)`
 }
 
 /** Fields that no delivery in a built-in format depends on. */

@@ -206,6 +206,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('announce_wake', 'stream', 's')
     for (const kind of ['stream', 'queue', 'topic']) await call('announce_wake_now', kind, 's', '1')
     await call('wake_webhook', 'w')
+    await call('settle_webhook', 'w')
     await call('wake_forwarders')
     await call('ensure_tenant', 'x')
     await call('suspend_tenant', 'x', true, null)

@@ -91,6 +91,10 @@ const insertStates = `with s as (
           case when coalesce(sealed ->> 'auth', sealed ->> 'headers') is not null then 'https://example.test/' end,
           'https://example.test/', 'key', 'v1', 5, 1000, ${at(publishedAt)}
         from s
+  ), retries as (
+    -- a due time that no pause explains is that of a retry, which settle_webhook reads
+    insert into millrace.deliveries (webhook_id, "offset", state, attempts, due_at)
+      select id, first, 'retrying', 1, ${at('"dueAt"')} from s where nullif("dueAt", "slowedUntil") is not null
   ), leases as (
     insert into millrace.webhook_leases (token, webhook_ids, held, ends_at)
       select token, array[id], 1, ${at('"leaseUntil"')} from s where token is not null
