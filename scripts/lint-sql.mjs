@@ -1,7 +1,8 @@
-// Checks the layers, the rights and the texts of the SQL sources, for `npm run lint`.
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+// Checks the layers, the rights and the texts of the SQL sources, and who sets which column, for `npm run lint`.
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { writerProblems } from './column-writers.mjs'
 import { layerProblems } from './sql-layers.mjs'
 import { rightsProblems } from './sql-rights.mjs'
 import { readFunctions, readSources } from './sql-sources.mjs'
@@ -16,7 +17,16 @@ const ofTexts = ['planner-sets.sql', ...readSources(folder).keys()].flatMap((fil
 )
 const functions = readFunctions(folder)
 const ofRights = [...functions].flatMap(([name, { text }]) => rightsProblems(name, text))
-for (const problem of [...layerProblems(functions), ...ofRights, ...ofTexts]) {
+const scripts = ['src', 'workers'].flatMap((top) =>
+  readdirSync(join(root, top), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts'))
+    .map((file) => `${top}/${file.replaceAll(sep, '/')}`),
+)
+const sources = [...Array.from(readSources(folder).keys(), (file) => `drizzle/${file}`), ...scripts]
+const ofWriters = writerProblems(
+  new Map(sources.map((path) => [path, readFileSync(join(root, path), 'utf8')])),
+)
+for (const problem of [...layerProblems(functions), ...ofRights, ...ofTexts, ...ofWriters]) {
   console.error(problem)
   process.exitCode = 1
 }

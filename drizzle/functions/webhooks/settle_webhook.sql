@@ -13,7 +13,7 @@
 --
 -- It only sees what the calling statement has already written. So a statement that writes in a CTE must read that CTE to its end first.
 --
--- test/webhooks/delivery/settle.test.ts holds all this.
+-- test/webhooks/delivery/settle.test.ts holds all this, and scripts/column-writers.mjs keeps others from setting the two columns.
 CREATE OR REPLACE FUNCTION "millrace"."settle_webhook"(p_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
