@@ -190,6 +190,7 @@ describe('a role with less', () => {
         'EXECUTE on routine sequence_states',
         'EXECUTE on routine sweep_erased',
         'EXECUTE on routine trim_copy',
+        'EXECUTE on routine trim_events',
         'EXECUTE on routine trim_stream',
         'EXECUTE on routine webhook_history',
         'INSERT on table offsets',

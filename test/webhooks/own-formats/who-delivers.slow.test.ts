@@ -202,7 +202,7 @@ describe.each<[string, PlatformOptions]>([
   })
 })
 
-it('W11: the claims of the previous release, and those for another stream, get none of these webhooks', async () => {
+it('W11: claims without the format, and those for another stream, get none of these webhooks', async () => {
   const platform = await start({ app, env })
   const { db } = platform.quietStore
   await platform.cron()
