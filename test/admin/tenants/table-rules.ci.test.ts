@@ -7,6 +7,7 @@ import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { tableRules, tablesWhere, type TableKey } from '../../../src/postgres/schema/table-rules.ts'
 import type { TestDatabase } from '../../support/database.ts'
+import { isLeftOver } from '../../support/left-overs.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { fillShared, fillTenant } from './support/fill-tables.ts'
 
@@ -52,7 +53,7 @@ it('every table of the database has a rule, and rows to test it with', async () 
     db,
     sql`select tablename::text as name from pg_tables where schemaname = ${db.schema}`,
   )
-  expect(found.map(({ name }) => name).sort()).toEqual(
+  expect(found.flatMap(({ name }) => (isLeftOver(name) ? [] : name)).sort()).toEqual(
     tables.map((key) => getTableName(db.tables[key])).sort(),
   )
   for (const key of tables) {

@@ -6,6 +6,7 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { grantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
+import { isLeftOver } from '../../support/left-overs.ts'
 import { createRuntimeRole, type RuntimeRole } from '../../support/runtime-role.ts'
 import { ask } from './support/servers.ts'
 
@@ -37,7 +38,12 @@ it('D1: every sequence jumps, and every table that takes numbers by itself check
     `select c.relname::text from pg_class c where c.relnamespace = 'millrace'::regnamespace and c.relkind = 'S'
       except select o_name from millrace.sequence_states(false) order by 1`,
   )
-  expect(unprotected).toEqual(['continued_history', 'event_offset', 'queued_changes_id_seq', 'relay_until'])
+  expect(unprotected.filter((name) => !isLeftOver(String(name)))).toEqual([
+    'continued_history',
+    'event_offset',
+    'queued_changes_id_seq',
+    'relay_until',
+  ])
   const unguarded = await asOwner(
     `select c.relname::text from pg_class c join pg_attribute a on a.attrelid = c.oid and a.attidentity <> ''
       where c.relnamespace = 'millrace'::regnamespace

@@ -9,7 +9,7 @@ import { compiled } from '../../support/compiled.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
-import { createPlace, describeSchema, select, type Place } from './support/database.ts'
+import { createPlace, describeSchema, expectLikeNew, select, type Place } from './support/database.ts'
 import { sentOf } from './support/fill.ts'
 import { checkOut, runCommand, startServer, type Release, type Server } from './support/releases.ts'
 
@@ -120,11 +120,13 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
     await before.stop()
     await migrate(eu.db, { files, confirmed: true })
 
+    const servers: Server[] = []
     for (const [place, tenants] of [
       [home, ['stays', 'back']],
       [eu, ['moved']],
     ] as const) {
-      const { api } = await serve(present(), { DATABASE_URL: place.url })
+      servers.push(await serve(present(), { DATABASE_URL: place.url }))
+      const { api } = servers.at(-1)!
       for (const id of [shared, ...tenants.map((tenant) => own[tenant]!)]) {
         await api(`POST /webhooks/${id}/resume`)
         await untilStored(api, id, { lag: 0 })
@@ -138,6 +140,8 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
     ).toEqual([0])
     for (const { db } of [home, eu])
       expect(await select(db, 'select tenant from millrace.placements')).toEqual([])
+    await Promise.all(servers.map((server) => server.stop()))
+    for (const { db } of [home, eu]) await expectLikeNew(db, { files })
   })
 
   it('need no confirmation once every tenant is back home, and then can be joined no more', async () => {

@@ -1,3 +1,4 @@
+import { isLeftOver } from '../../../support/left-overs.ts'
 import type { Installation } from './installation.ts'
 
 /** What a table holds. */
@@ -63,5 +64,5 @@ export async function neverFilledTables({ query }: Installation): Promise<string
     `select relname as name from pg_stat_user_tables
       where schemaname = 'millrace' and n_tup_ins = 0 and pg_relation_size(relid) = 0`,
   )
-  return rows.map(({ name }) => name)
+  return rows.map(({ name }) => name).filter((name) => !isLeftOver(name))
 }

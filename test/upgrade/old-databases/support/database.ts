@@ -5,6 +5,7 @@ import { migrate, type MigrateOptions } from '../../../../src/postgres/db/migrat
 import type { Db } from '../../../../src/postgres/db/port.ts'
 import { quotedName } from '../../../../src/postgres/db/sql-text.ts'
 import { createTestDatabase } from '../../../support/database.ts'
+import { nextDrops } from '../../../support/left-overs.ts'
 import { runScript } from './fixture.ts'
 
 /** A role's way into the database. */
@@ -75,10 +76,14 @@ export function describeSchema(db: Db): Promise<unknown[]> {
   )
 }
 
-/** Replaces the schema with a new one, and expects no difference. */
+/** Replaces the schema with a new one, and expects no difference, apart from what the next release drops. */
 export async function expectLikeNew(db: Db, options: MigrateOptions): Promise<void> {
-  const upgraded = await describeSchema(db)
+  const describeKept = async (): Promise<unknown[]> => {
+    await runScript(db, nextDrops.join('\n'))
+    return describeSchema(db)
+  }
+  const upgraded = await describeKept()
   await runScript(db, 'drop schema "millrace" cascade')
   await migrate(db, options)
-  expect(upgraded).toEqual(await describeSchema(db))
+  expect(upgraded).toEqual(await describeKept())
 }
