@@ -1,8 +1,7 @@
 -- The part of a seek that changes the stored deliveries of a webhook, which the caller has locked. It deletes those after
 -- p_offset. With p_skip, the earlier ones become dead letters (W13). Returns how many still wait.
 --
--- This is a function for its new snapshot: that of the seek lacks what a flush wrote while it waited for the lock. It publishes
--- no `webhook.exhausted`, because somebody has asked for these dead letters, and there can be millions.
+-- It publishes no `webhook.exhausted`, because somebody has asked for these dead letters, and there can be millions.
 CREATE OR REPLACE FUNCTION "millrace"."seek_deliveries"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit) SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$

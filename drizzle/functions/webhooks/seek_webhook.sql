@@ -2,6 +2,8 @@
 --
 -- A running resend ends first. So a second seek back has the first one's origin, and a seek forward skips no event that was delivered
 -- before the resend (W23). With p_skip, it keeps none of its repeats, which would become dead letters.
+--
+-- Its statements have new snapshots. The caller's snapshot lacks what a flush wrote while the caller waited for the lock.
 CREATE OR REPLACE FUNCTION "millrace"."seek_webhook"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -1,5 +1,5 @@
 -- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
--- kept.
+-- kept. The flush of a healthy webhook usually takes the shortcut release_webhooks instead.
 --
 -- For each of p_ids, the parallel arrays say whether to release or renew its lease, and whether any attempt has succeeded. write_outcomes
 -- explains p_flags. In p_exhausted, an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by id,
@@ -12,6 +12,9 @@
 -- After a change, the next worker has to look at all events after the offset again, because it may want some that this
 -- one has skipped. So the offset stays. The lease is only released if the caller knows about the change, because only
 -- then does p_settled list what must not be sent again.
+--
+-- So `settled` has three cases. It stays if there was a change that the caller doesn't know of. It is saved if the caller knows of
+-- one, or if it reaches beyond the new offset: the last of `done` is the highest. Otherwise the offset covers it, and it is cleared.
 --
 -- o_news has, as JSON, the state of webhooks for which it is news to the caller: those that are no longer active
 -- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
