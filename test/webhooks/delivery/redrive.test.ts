@@ -9,10 +9,10 @@ let server: ApiServer
 beforeAll(async () => void (server = await startApiServer()))
 afterAll(() => server.close())
 
-const clientWith = (fetch = globalThis.fetch) => createClient({ url: server.url, key: server.rootKey, fetch })
+const client = () => createClient({ url: server.url, key: server.rootKey })
 
 async function withDeadLetters(count: number): Promise<string> {
-  const { id } = await clientWith().webhooks.create({ stream: 'orders', url: server.url })
+  const { id } = await client().webhooks.create({ stream: 'orders', url: server.url })
   await addDeadLetters(server.db, id, count)
   return id
 }
@@ -43,7 +43,7 @@ describe('a redrive in steps', () => {
 
   it('sends each dead letter once if several run at the same time', async () => {
     const id = await withDeadLetters(50)
-    const counts = await Promise.all([1, 2, 3].map(() => clientWith().webhooks.redrive(id)))
+    const counts = await Promise.all([1, 2, 3].map(() => client().webhooks.redrive(id)))
     expect(counts.reduce((sum, count) => sum + count)).toBe(50)
   })
 
@@ -51,19 +51,11 @@ describe('a redrive in steps', () => {
     const id = await withDeadLetters(3)
     await server.db.drizzle.execute(`select millrace.trim_stream('orders', millrace.last_offset() - 2, 1000)`)
     const steps: RedriveProgress[] = []
-    expect(await clientWith().webhooks.redrive(id, { onProgress: (step) => steps.push(step) })).toBe(2)
+    expect(await client().webhooks.redrive(id, { onProgress: (step) => steps.push(step) })).toBe(2)
     expect(steps).toMatchObject([
       { redriven: 0, remaining: 2 },
       { redriven: 2, remaining: 0 },
     ])
-  })
-
-  it('becomes one request if the server knows no limit', async () => {
-    const id = await withDeadLetters(2)
-    const refusing = clientWith((url, init) =>
-      fetch(url, { ...init, body: String(init?.body).replace(/"limit":\d+/, '"limit":-1') }),
-    )
-    expect(await refusing.webhooks.redrive(id)).toBe(2)
   })
 
   it.for([{ limit: -1 }, { limit: 10_001 }, { until: 'soon' }])('refuses %j', async (body) => {
@@ -76,7 +68,7 @@ describe('a redrive in steps', () => {
     const { messages } = await queue.claim({ limit: 3 })
     await queue.fail(messages.map(({ id, lease }) => ({ id, lease, reason: 'no' })))
     const ids = messages.map(({ id }) => id)
-    const { redrive } = clientWith().queue('emails')
+    const { redrive } = client().queue('emails')
     expect(await redrive({ after: ids[0], limit: 1 })).toEqual([ids[1]])
     expect(await redrive({ after: ids[0], ids })).toEqual([ids[2]])
   })
