@@ -1,7 +1,7 @@
 // The last release runs on the new tables during an upgrade, and after a rollback. So a migration doesn't drop what has left
 // the source. It records the statement in a comment, and the first migration of the next release runs it.
 
-const mark = '-- The next release runs: '
+export const mark = '-- The next release runs: '
 
 /** The statements that take something away which the last release may use. */
 const dropping = /^(?:DROP (?:FUNCTION|PROCEDURE|TABLE|SEQUENCE) |ALTER TABLE \S+ DROP COLUMN ).*;$/gm

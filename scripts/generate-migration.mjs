@@ -9,13 +9,29 @@
 //   --check          write nothing, and fail if there are changes
 //   --folder FOLDER  default: `out` of the settings
 import { spawnSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { tsImport } from 'tsx/esm/api'
 import { assertOptionalColumns, delayDrops, delayedDrops } from './delayed-drops.mjs'
+import {
+  assertName,
+  assertUnchanged,
+  compatibleLine,
+  hashesOf,
+  hashOf,
+  journalOf,
+  namesFile,
+  namesText,
+  pathOf,
+  readJson,
+  snapshotsOf,
+  tagOf,
+  textOf,
+  textsOf,
+  writeJson,
+} from './migration-folder.mjs'
 import { breakpoint, changedParts, readSources } from './sql-sources.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -32,28 +48,6 @@ const { values: flags } = parseArgs({
 })
 
 const oldest = flags.oldest ?? oldestProcess.knows
-
-const journalOf = (folder) => join(folder, 'meta', '_journal.json')
-const hashesOf = (folder) => join(folder, 'meta', '_hashes.json')
-const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'))
-const writeJson = (path, value) => writeFileSync(path, JSON.stringify(value, null, 2))
-const pathOf = (folder, { tag }) => join(folder, `${tag}.sql`)
-const textOf = (folder, entry) => readFileSync(pathOf(folder, entry), 'utf8').replaceAll('\r\n', '\n')
-const textsOf = (folder) => readJson(journalOf(folder)).entries.map((entry) => textOf(folder, entry))
-const snapshotsOf = (folder) =>
-  readdirSync(join(folder, 'meta'))
-    .filter((file) => file.endsWith('_snapshot.json'))
-    .toSorted()
-    .map((file) => join(folder, 'meta', file))
-const hashOf = (folder, entry) => createHash('sha256').update(textOf(folder, entry)).digest('hex')
-
-/** Databases store the hash of each migration, and Millrace refuses to run on them if the file is different. */
-function assertUnchanged(folder) {
-  const { entries } = readJson(journalOf(folder))
-  for (const [index, [tag, hash]] of Object.entries(readJson(hashesOf(folder))).entries())
-    if (entries[index]?.tag !== tag || hashOf(folder, { tag }) !== hash)
-      throw new Error(`Migration ${tag} was changed or removed. Restore it, and generate a new one instead`)
-}
 
 /**
  * Runs drizzle-kit and returns the entry of the migration that it wrote; undefined: the tables have not changed.
@@ -78,7 +72,7 @@ function generateTables(folder, known, name) {
 function addEntry(folder, name) {
   const journal = readJson(journalOf(folder))
   const { idx, version } = journal.entries.at(-1)
-  const tag = `${String(idx + 1).padStart(4, '0')}_${name}`
+  const tag = tagOf(idx + 1, name)
   const entry = { idx: idx + 1, version, when: Date.now(), tag, breakpoints: true }
   writeJson(journalOf(folder), { ...journal, entries: [...journal.entries, entry] })
   writeFileSync(pathOf(folder, entry), '')
@@ -88,9 +82,6 @@ function addEntry(folder, name) {
 /** Statements that may break older processes. */
 const breaking =
   /^(DROP (?!INDEX)|ALTER TABLE .* (DROP COLUMN|RENAME|SET NOT NULL|SET DATA TYPE)|ALTER TABLE .* ADD COLUMN (?!.*(DEFAULT|GENERATED)).* NOT NULL).*$/m
-
-/** Says which older processes can keep running; src/postgres/db/migrate/migration-file.ts reads it. */
-const compatibleLine = (name) => `-- Compatible with processes that know ${name}.`
 
 function assertHarmless(parts) {
   const lost = breaking.exec(parts.join('\n').replace(/AS \$\$[^]*?\$\$/g, ''))
@@ -142,21 +133,19 @@ function keepLastSnapshot(folder) {
   for (const path of snapshotsOf(folder).slice(0, -1)) rmSync(path)
 }
 
-/** Bundled apps have no migration files, so the code gets their names. Only for the package's own migrations. */
+/** Only for the package's own migrations. */
 function writeNames() {
-  const names = Object.keys(readJson(hashesOf(flags.folder))).map((name) => `  '${name}',\n`)
-  const text = `// Written by \`npm run db:generate\`.\n\n/** The migrations of this version, in order. */\nexport const migrationNames: readonly string[] = [\n${names.join('')}]\n`
-  const file = 'src/postgres/db/migrate/migration-names.ts'
-  if (!flags.check) writeFileSync(join(root, file), text)
-  else if (readFileSync(join(root, file), 'utf8').replaceAll('\r\n', '\n') !== text)
-    throw new Error(`${file} is out of date: run \`npm run db:generate\``)
+  const text = namesText(flags.folder)
+  if (!flags.check) writeFileSync(join(root, namesFile), text)
+  else if (readFileSync(join(root, namesFile), 'utf8').replaceAll('\r\n', '\n') !== text)
+    throw new Error(`${namesFile} is out of date: run \`npm run db:generate\``)
 }
 
 // inside the package, since drizzle-kit only accepts a relative folder
 const scratch = mkdtempSync(join(root, 'node_modules', '.migrations-'))
 const copy = join(scratch, 'drizzle')
 try {
-  if (!/^\w+$/.test(flags.name)) throw new Error('--name may only have letters, digits and underscores')
+  assertName(flags.name)
   assertUnchanged(flags.folder)
   cpSync(flags.folder, copy, { recursive: true })
   const written = addMigrations(copy, flags.name)

@@ -47,6 +47,10 @@ function readSets(folder) {
   return sets
 }
 
+/** @type {(text: string) => Set<string>} The names of the functions that a text makes or calls. */
+export const functionsIn = (text) =>
+  new Set(Array.from(text.matchAll(/(?<!REFERENCES )"millrace"\."(\w+)"\(/g), (match) => match[1]))
+
 /**
  * The functions by name, in alphabetical order. `path` is like `functions/events/append.sql`, `text` has its planner sets
  * expanded, and `calls` has the names of the others that a function calls.
@@ -67,7 +71,7 @@ export function readFunctions(folder) {
     [...paths.keys()].toSorted().map((name) => {
       const path = paths.get(name)
       const text = readText(join(folder, path)).replace(options, (clauses) => expandSets(clauses, sets, path))
-      const named = new Set(Array.from(text.matchAll(/"millrace"\."(\w+)"\(/g), (match) => match[1]))
+      const named = functionsIn(text)
       if (!named.delete(name)) throw new Error(`drizzle/${path} does not make the function it is named after`)
       return [name, { path, text, calls: [...named].filter((other) => paths.has(other)) }]
     }),
@@ -75,20 +79,31 @@ export function readFunctions(folder) {
 }
 
 /**
+ * Puts each function after those that it calls.
+ *
+ * @template {{ text: string }} T
+ * @param {Map<string, T>} functions by name
+ * @returns {T[]}
+ */
+export function calledFirst(functions) {
+  const ordered = []
+  const visited = new Set()
+  const visit = (name) => {
+    if (visited.has(name) || !functions.has(name)) return
+    visited.add(name)
+    for (const called of functionsIn(functions.get(name).text)) visit(called)
+    ordered.push(functions.get(name))
+  }
+  for (const name of [...functions.keys()].toSorted()) visit(name)
+  return ordered
+}
+
+/**
  * The text of each file by path. A function comes after those that it calls.
  */
 export function readSources(folder) {
-  const functions = readFunctions(folder)
   const ordered = new Map([['tables.sql', readText(join(folder, 'tables.sql'))]])
-  const visited = new Set()
-  const visit = (name) => {
-    if (visited.has(name)) return
-    visited.add(name)
-    const { path, text, calls } = functions.get(name)
-    for (const called of calls) visit(called)
-    ordered.set(path, text)
-  }
-  for (const name of functions.keys()) visit(name)
+  for (const { path, text } of calledFirst(readFunctions(folder))) ordered.set(path, text)
   for (const file of readdirSync(join(folder, 'views')).toSorted())
     ordered.set(`views/${file}`, readText(join(folder, 'views', file)))
   return ordered
@@ -104,7 +119,7 @@ const keyOf = (path) => path.replace(/^functions\/.*\//, 'functions/')
  * The path and the text of each file in the latest migration that contains it, unless it was dropped. `isGone` says that only
  * the last release still needs it.
  */
-function readMigrated(migrations) {
+export function readMigrated(migrations) {
   const migrated = new Map()
   for (const part of migrations.flatMap((text) => text.split(breakpoint))) {
     const [, verb, path, text] = /^-- (From|Without) drizzle\/(\S+)\n([^]*)$/m.exec(part.trim()) ?? []

@@ -1,4 +1,4 @@
-import type { MigrationFile } from '../migrate/migration-file.ts'
+import { namesOf, type MigrationFile } from '../migrate/migration-file.ts'
 import { objectsOf } from '../migrate/objects.ts'
 import { quotedName, quotedText } from '../sql-text.ts'
 import { grantStatements, publishGrantStatements } from './grant-statements.ts'
@@ -82,6 +82,7 @@ export function extendGrants(
     kind === 'function' || kind === 'procedure' ? name : [],
   )
   const added = routines.filter((name) => !existing.includes(name))
+  const names = applied.flatMap(namesOf)
   const wanted = ({ name: role, kind }: GrantedRole): string[] => {
     if (kind === 'runtime')
       return [
@@ -95,8 +96,8 @@ export function extendGrants(
     ...grantedRoles(grants).flatMap(wanted).filter(namesObjects),
     ...grantsOfNew(added, grants, schema, files),
     ...added.flatMap((name) => grantsOfRenamed(name, grants, schema)),
-    ...applied.flatMap(({ name }) => grantsFor(needsOf[name] ?? {}, grants, schema)),
-    ...applied.flatMap(({ name }) => (columnNeedsOf[name] ?? []).map((need) => grantForColumn(schema, need))),
+    ...names.flatMap((name) => grantsFor(needsOf[name] ?? {}, grants, schema)),
+    ...names.flatMap((name) => (columnNeedsOf[name] ?? []).map((need) => grantForColumn(schema, need))),
   ].map(ifItExists)
 }
 

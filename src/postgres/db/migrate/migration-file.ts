@@ -26,6 +26,11 @@ function compatibleWith({ name, sql }: MigrationFile): string {
   return /^-- Compatible with processes that know (\w+)\.\n/.exec(sql)?.[1] ?? name
 }
 
+/** The name of a migration, and the names of those that `npm run db:fold` has made it from. */
+export function namesOf({ name, sql }: MigrationFile): string[] {
+  return [name, ...(sql.match(/(?<=^-- Folded from )\w+/gm) ?? [])]
+}
+
 /** The statement that records a migration as applied. */
 export async function recordOf(file: MigrationFile, schema: string): Promise<string> {
   const row = [file.name, await hashOf(file), compatibleWith(file)].map(quotedText)

@@ -84,7 +84,7 @@ export function assertCompatible(state: MigrationState, schema: string): void {
   if (state.newer.length > 0 && state.missing.length > 0) {
     throw new MillraceError(
       'NOT_MIGRATED',
-      `schema "${schema}" lacks ${state.missing.join(', ')}, but was already migrated by a newer version of Millrace (${state.newer.join(', ')}): run the newer version`,
+      `schema "${schema}" lacks ${migrationsText(state.missing)}, but has ${migrationsText(state.newer)} from a newer or an unreleased version of Millrace: run that version. Unreleased migrations get folded into others, so a database that has them can't be upgraded: create it again`,
       { details: { schema, missing: state.missing, newer: state.newer } },
     )
   }

@@ -22,6 +22,8 @@ export interface Sources {
   hadColumn(column: { notNull: boolean }): void
   /** Runs `npm run db:generate` on the copy; `out` is all that it printed. */
   generate(...flags: string[]): Promise<{ code: number | null; out: string }>
+  /** Runs `npm run db:fold` on the copy. */
+  fold(...flags: string[]): Promise<{ code: number | null; out: string }>
   /** Runs `npx drizzle-kit` on the copy, with the settings of drizzle.config.ts. */
   kit(...args: string[]): Promise<{ code: number | null; out: string }>
   remove(): void
@@ -62,6 +64,7 @@ export function copySources(): Sources {
       writeFileSync(path, JSON.stringify(snapshot))
     },
     generate: (...flags) => run(['scripts/generate-migration.mjs', '--folder', folder, ...flags]),
+    fold: (...flags) => run(['scripts/fold-migrations.mjs', '--folder', folder, ...flags]),
     kit(...args) {
       const settings = join(folder, 'settings.json')
       writeFileSync(settings, JSON.stringify({ ...config, out: relative(root, folder) }))
