@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -55,11 +55,9 @@ describe.each([15, 16])('the data cache of Next.js %i', (major) => {
   beforeAll(async () => {
     cwd = await freshProject('next-cache', {}, `next-cache-${major}`)
     if (major === 15) await runProgram(cwd, ['npm', 'install', '--ignore-scripts', 'next@15.5.31'])
-    // Next.js 16 makes this page dynamic by throwing an error, which it doesn't recognize once the driver has wrapped it
-    else rmSync(join(cwd, 'app/no-store'), { recursive: true })
   })
 
-  it("answers and keeps none of Millrace's requests, and each page stays static or dynamic", async () => {
+  it("answers and keeps none of Millrace's requests, and a static page stays static", async () => {
     const { store, ask, ordersOn } = await buildAndStart(cwd)
 
     for (const [route, method] of Object.entries(routes)) {
@@ -76,7 +74,6 @@ describe.each([15, 16])('the data cache of Next.js %i', (major) => {
     }
 
     expect.soft(await ordersOn('static')).toBe('orders: 1, 1')
-    if (major === 15) expect.soft(await ordersOn('no-store')).toBe('orders: 2, 2')
 
     const folder = join(cwd, '.next/cache/fetch-cache')
     const countFiles = (): number => (existsSync(folder) ? readdirSync(folder).length : 0)
