@@ -24,6 +24,7 @@ import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { serverlessApp, startApp, type AppSetup, type Declare, type Handlers } from './driven-app.ts'
 import type { DrivenDatabase } from './driven-database.ts'
 import { DrivenEndpoints, urlOf } from './driven-endpoints.ts'
+import { createJobsEdge } from './jobs-edge.ts'
 import { connectListening, forwardIn, type DeliveryCode } from './driven-forwarder.ts'
 import { driveGlobals, type DrivenGlobals } from './driven-globals.ts'
 import { DrivenObjects } from './driven-objects.ts'
@@ -242,17 +243,24 @@ export class DrivenPlatform implements Surroundings {
   }
 
   #edgeIn(process: DrivenProcess, env: Environment, waitUntilMs: number): Handlers {
-    const deployment = this.code && this.#load(this.code, process, env)
-    const create = (this.processes.length % 2 === 0 && this.#options.createEarlierEdge) || createEdge
-    return create(process.ports, {
-      deployment: deployment && (() => deployment),
+    const options: Parameters<typeof createJobsEdge>[3] = {
       openDb: ({ environment = null }) => ({
         ...process.connect(this.#database),
         environment,
       }),
       openSender: ({ policy }) => process.openSender(policy),
       limits: this.#limitsWith(waitUntilMs),
-    })
+    }
+    const deployment = this.code && this.#load(this.code, process, env)
+    const createEarlier = this.processes.length % 2 === 0 && this.#options.createEarlierEdge
+    if (createEarlier)
+      return createEarlier(
+        process.ports,
+        Object.assign(options, { deployment: deployment && (() => deployment) }),
+      )
+    return deployment
+      ? createJobsEdge(process.ports, env, deployment, options)
+      : createEdge(process.ports, options)
   }
 
   #limitsWith(waitUntilMs: number): PlatformLimits {
