@@ -1,6 +1,5 @@
 import type { Db } from '../../postgres/db/port.ts'
 import { canShare } from '../../postgres/db/share-statement.ts'
-import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Grant } from '../../admin/keys/api-key.ts'
 import { findChanged, hashOf, versionOf } from '../../admin/keys/find-changed.ts'
 import { findGrant } from '../../admin/keys/find-grant.ts'
@@ -89,11 +88,7 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
     }
     if (remembered !== undefined && now - remembered.checkedAt < knownMs) return remembered.grant
     const before = revocations
-    const grant = await findGrant(db, hash).catch((error: unknown) => {
-      // while the database is down, nobody can revoke a key
-      if (remembered !== undefined && isMillraceError(error) && error.retryable) return remembered.grant
-      throw error
-    })
+    const grant = await findGrant(db, hash)
     if (revocations !== before) return lookUp(hash)
     known.delete(hash)
     if (known.size >= maxKnown) known.clear()

@@ -7,11 +7,13 @@ import { createKey } from '../../../src/admin/keys/create-key.ts'
 import { revokeKey } from '../../../src/admin/keys/revoke-key.ts'
 import { tenantKeyOf } from '../../../src/admin/keys/tenant-key.ts'
 import { updateKey } from '../../../src/admin/keys/update-key.ts'
+import { MillraceError } from '../../../src/base/errors/millrace-error.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createDeferred } from '../../../src/postgres/wakes/deferred.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { sealer } from '../../support/encryption.ts'
+import { countStatements } from '../../webhooks/delivery/support/counting-db.ts'
 
 let database: TestDatabase
 let db: Db
@@ -140,6 +142,21 @@ describe('the gate', () => {
     expect(await app.revoke(id)).toBe(204)
     revoked.resolve()
     expect([await asked, await app.ask(key)]).toEqual([401, 401])
+  })
+
+  it('does not fall back on an outdated key if only its look-up fails', async () => {
+    const { id, key } = await createKey(db, { name: 'n', scopes: ['read'] })
+    const spy = countStatements(db)
+    const app = appAt(spy.db)
+    expect(await app.ask(key)).toBe(200)
+    // by another process
+    await revokeKey(db, id)
+    app.advance(3_600_000)
+    spy.before(() => {
+      spy.before(() => {})
+      throw new MillraceError('DATABASE_UNAVAILABLE', 'the connection was lost')
+    })
+    expect([await app.ask(key), await app.ask(key)]).toEqual([503, 401])
   })
 
   it('finds a key that was made after it had been asked for in vain', async () => {
