@@ -240,6 +240,7 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "DELETE /v1/session",
       "DELETE /v1/sources/:name",
       "DELETE /v1/streams/:stream/events",
+      "DELETE /v1/streams/:stream/types/:type",
       "DELETE /v1/topics/:topic/queues/:queue",
       "POST /mcp",
       "POST /mcp/:key",
@@ -258,7 +259,9 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "POST /v1/webhooks/:id/sign",
       "POST /v1/webhooks/:id/test",
       "PUT /v1/locks/:name",
+      "PUT /v1/sources/:name",
       "PUT /v1/streams/:stream/agents",
+      "PUT /v1/streams/:stream/types/:type",
       "PUT /v1/tenants/:tenant",
       "PUT /v1/topics/:topic/queues/:queue",
     ]

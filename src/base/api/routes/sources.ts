@@ -14,7 +14,7 @@ export const sourceRoutes = {
     summary: "Create or replace a source, which receives a provider's webhooks",
     scopes: ['manage', 'read', 'publish'],
     callers: ['keys'],
-    wakes: 'all work',
+    wakes: 'nothing',
     repeat: 'no effect',
     body: named('SourceInput'),
     answers: ok(named('Source')),
