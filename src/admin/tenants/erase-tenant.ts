@@ -6,7 +6,7 @@ import { toNumber } from '../../postgres/db/decode.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { assertInteger } from '../../base/errors/assert.ts'
+import { assertAbsent, assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertReadableName } from '../../base/names/names.ts'
@@ -46,6 +46,7 @@ export interface EraseOptions {
  */
 export async function eraseTenant(db: Db, tenant: string, options: EraseOptions): Promise<Erasure> {
   assertTenant(tenant)
+  assertAbsent(options, { left: '`erase(tenant)` only if its API keys, sources and runs should go too' })
   const begin = sql`select ${qualified(db, 'begin_tenant_erasure')}(${tenant}::text) as o_delivering, 0 as o_events`
   assertOnItsOwn(db, 'a tenant')
   const check = await checkTenant(db, tenant)

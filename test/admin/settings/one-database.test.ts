@@ -7,6 +7,7 @@ import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { unknownSettings } from '../../../src/admin/settings/unknown-settings.ts'
 import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
 import { createClient } from '../../../src/client/client.ts'
+import { createMillrace } from '../../../src/millrace.ts'
 import { ringDoorbell } from '../../../src/runtime/doorbell/ring-doorbell.ts'
 import { createEdge } from '../../../src/runtime/edge/node-edge.ts'
 import { appWith, rootKey } from '../../app/support/apps.ts'
@@ -23,7 +24,8 @@ beforeAll(async () => {
 afterAll(() => server.close())
 
 const ports = createSystemPorts(silentLog)
-const refusal = /MILLRACE_DATABASES is no longer .*all tenants home .*0\.9\.0.*DATABASE_URL.* new API keys/
+const refusal =
+  /MILLRACE_DATABASES is no longer .*all tenants home .*0\.9\.0.*DATABASE_URL.* new API keys and the same MILLRACE_ENCRYPTION_KEY/
 
 describe('MILLRACE_DATABASES', () => {
   async function expectRefusal(use: () => unknown): Promise<void> {
@@ -130,4 +132,15 @@ describe('the name of a database', () => {
     }
     await Promise.all(drains)
   })
+})
+
+it("refuses to erase only a tenant's old copy, instead of erasing the whole tenant", async () => {
+  const { tenants, keys } = createMillrace({ db: server.db })
+  await keys.create({ name: 'n', scopes: ['read'], tenant: 'moved', streams: ['orders'] })
+  await expect(tenants.erase('moved', { left: true } as never)).rejects.toMatchObject({
+    code: 'INVALID_INPUT',
+    details: { field: 'left' },
+  })
+  expect(await tenants.get('moved')).toMatchObject({ keys: 1, erasingSince: null })
+  expect(await tenants.erase('moved')).toMatchObject({ done: true })
 })

@@ -68,7 +68,7 @@ export function separationRefusal(joined: JoinedDatabase | null, confirmed: bool
     'stop every process that has MILLRACE_DATABASES, and confirm with `millrace migrate --yes` (in the library, `confirmed: true`)'
   return isHome
     ? `this version uses one database, but other databases than "${name}" have the events and webhooks of ${tenantsText(placed)}. What you publish for those tenants here would no longer reach their webhooks, also through their API keys and sources. Either move them here with Millrace 0.9.0: run its command \`tenants move TENANT --to ${name}\`. Or run each database as an installation of its own, and publish for each tenant in its database. For that, ${confirm}`
-    : `this version uses one database, but "${name}" is one of several, and only has ${tenantsText(placed)}. All other tenants live elsewhere, and what you publish for them here would not reach their webhooks. The home database has all API keys, sources, queues and schedules, so migrate that one first. To run "${name}" as an installation of its own, with new API keys, ${confirm}`
+    : `this version uses one database, but "${name}" is one of several, and only has ${tenantsText(placed)}. All other tenants live elsewhere, and what you publish for them here would not reach their webhooks. The home database has all API keys, sources, queues and schedules, so migrate that one first. To run "${name}" as an installation of its own, with new API keys and the same MILLRACE_ENCRYPTION_KEY, ${confirm}`
 }
 
 function tenantsText(tenants: readonly string[]): string {
