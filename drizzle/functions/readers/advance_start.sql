@@ -1,7 +1,7 @@
 -- Moves a stream's `starts_after` past the events that were deleted at its start. Their index entries stay until a vacuum, and every
 -- search from offset 0 would read them.
 --
--- No event may appear at or below that offset later. So the order matters: the row's lock keeps import_events out, the horizon stays
+-- No event may appear at or below that offset later. So the order matters: the horizon stays
 -- below open publishes, and only then does a new snapshot look for the first event. If that isn't possible, the next deletion catches up.
 CREATE OR REPLACE FUNCTION "millrace"."advance_start"(p_stream_id integer) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

@@ -8,7 +8,7 @@ import { getTenant, listTenants, type TenantListRange } from './read-tenants.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 
 /**
- * The tenants of a database: your customers, by your own ids. You don't have to create them first.
+ * The tenants: your customers, by your own ids. You don't have to create them first.
  *
  * Events, webhooks, sources, runs, schedules and API keys can have a tenant. A source publishes as its tenant. A run
  * gets its tenant from `send`, or from the event or schedule that starts it. Jobs, queues and locks are shared by all

@@ -11,7 +11,7 @@ import { appendShared, appendSharedOnce, mayShare } from './share-publishes.ts'
 import { validateEvent } from './validate-event.ts'
 
 /** One call uses one statement and one lock. Split anything larger. */
-export const maxEventsPerPublish = 10_000
+const maxEventsPerPublish = 10_000
 
 /**
  * Publishes events to a stream, all or none. The stream is created with its first event. One round trip, one

@@ -9,7 +9,7 @@ export function sourceTables(schema: PgSchema) {
     {
       name: text('name').primaryKey(),
       provider: text('provider').notNull(),
-      /** A name, because the stream has another number in the tenant's database. */
+      /** The stream's name. */
       stream: text('stream').notNull(),
       tenant: text('tenant'),
       hmac: verbatimJson('hmac'),

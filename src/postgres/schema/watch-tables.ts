@@ -38,7 +38,7 @@ export function watchTables(schema: PgSchema) {
       /** Null: the change publishes nothing. */
       type: text('type'),
       key: text('key'),
-      /** No row outlives its transaction, so erasing or moving a tenant finds none. */
+      /** No row outlives its transaction, so erasing a tenant finds none. */
       eventTenant: text('event_tenant'),
       data: text('data'),
       /** The file of the table or partition; null for a truncation. */

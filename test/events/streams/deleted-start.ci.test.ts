@@ -39,11 +39,6 @@ const publish = async (stream: string, tx?: Executor): Promise<number> =>
 const left = async (stream: string): Promise<number[]> =>
   (await readEvents(db, stream)).events.map(({ offset }) => offset)
 
-async function moveIn(on: Executor, stream: string, offset: number): Promise<void> {
-  const events = JSON.stringify([{ offset, type: 't', data: '1', published_at: new Date() }])
-  await on.drizzle.execute(sql`select millrace.import_events('acme', ${stream}, ${events}, '[]')`)
-}
-
 /** Holds a transaction that keeps seeing the database as it is now. */
 async function holdSnapshot(): Promise<Held> {
   const held = await holdTransaction(db)
@@ -113,18 +108,6 @@ describe('S1: an event below deleted ones is read', () => {
     expect(await trimStream(db, 'unseen', last, { tx: trim.tx.drizzle })).toBe(2)
     await trim.commit()
     expect(await left('unseen')).toEqual([late])
-  })
-
-  it('if its tenant moves in after a trim, or during one', async () => {
-    const [low, high] = [await publish('moved'), await publish('moved')]
-    await trimStream(db, 'moved', high)
-    await moveIn(db, 'moved', high)
-    expect(await left('moved')).toEqual([high])
-    const move = await holdTransaction(db)
-    await moveIn(move.tx, 'moved', low)
-    expect(await trimStream(db, 'moved', high)).toBe(1)
-    await move.commit()
-    expect(await left('moved')).toEqual([low])
   })
 
   it('if it was restored by hand, after the repair that `migrate` runs, even if the stream is locked just then', async () => {

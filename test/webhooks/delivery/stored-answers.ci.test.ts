@@ -51,9 +51,3 @@ it('keeps the last attempt of a locked delivery for the next run, without waitin
   expect(await removeOldAttempts(world.db)).toBe(1)
   expect(await deliveries()).toEqual(before)
 })
-
-it('exports the answers with a tenant, because attempts get other ids in another database', async () => {
-  const [row] = await world.sql(`select millrace.export_tenant('acme')::json as data`)
-  const whole = { last_answer: expect.stringContaining('refusal'), answer_attempt_id: null }
-  expect(row?.data).toMatchObject({ deliveries: [whole, whole], trouble: [whole, whole] })
-})
