@@ -178,6 +178,18 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
     })
   })
 
+  it('can finish a move whose target was migrated before its old copy was removed', async () => {
+    const installation = await install()
+    const { home, eu, command } = installation
+    await publishIn(home, 'acme')
+    await interruptMove(installation, home, 'acme', 'eu')
+    await migrate(eu.db, { files, confirmed: true })
+    await command('tenants move acme --to eu --no-wait')
+    await migrate(home.db, { files, confirmed: true })
+    const tenants = `select tenant from millrace.events where type = 'placed'`
+    expect([await select(home.db, tenants), await select(eu.db, tenants)]).toEqual([[], ['acme']])
+  })
+
   it('lose no race with a move that begins during the upgrade', async () => {
     const { home, eu } = await install()
     const earlier = files.slice(0, files.findIndex(separatesDatabases))
