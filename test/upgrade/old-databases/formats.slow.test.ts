@@ -200,6 +200,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
       ...(had('wake_webhook') && format < 11 ? ['wake_stream'] : []),
+      ...(had('wake_webhook') ? ['events_after'] : []),
       ...(had('lease_webhooks') ? ['move_in_backlog'] : []),
       ...(had('flush_outcomes') ? ['give_up_delivery', 'first_event'] : []),
       ...(had('seek_deliveries') ? ['with_answer', 'selects_event', 'recover_delivery'] : []),
@@ -320,6 +321,43 @@ it('lets a role with grants on columns of the webhooks go on seeking, changing a
     url: 'https://b.example/',
   })
   expect(await createMillrace({ db: support.db }).webhooks.history(id)).toHaveLength(1)
+})
+
+it('lets a role that may set few columns of the webhooks go on redriving and seeking', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 12)
+  const [redriver, seeker] = [await addRole('redriver'), await addRole('seeker')]
+  const both = `${redriver.name}, ${seeker.name}`
+  await runScript(
+    db,
+    `grant usage on schema millrace to ${both}; grant select on millrace.events, millrace.deliveries, millrace.streams to ${both};
+    grant update on millrace.deliveries to ${both}; grant insert on millrace.backlog to ${both};
+    grant select (id, stream_id, format, resend), update (due_at) on millrace.webhooks to ${redriver.name};
+    grant select on millrace.webhooks to ${seeker.name}; grant delete on millrace.deliveries to ${seeker.name};
+    grant select, insert, update, delete on millrace.webhook_spans to ${seeker.name};
+    grant update ("offset", settled, resend, saturated) on millrace.webhooks to ${seeker.name}`,
+  )
+  const [id] = await select(db, `select webhook_id from millrace.deliveries where state = 'dead' limit 1`)
+  const seek = `select true from millrace.seek_webhook('${id}', (select "offset" from millrace.webhooks where id = '${id}'), false)`
+  expect(await select(seeker.db, seek)).toEqual([true])
+  await migrate(db, { files })
+  expect(await createMillrace({ db: redriver.db }).webhooks.redrive(String(id))).toBeGreaterThan(0)
+  expect(await select(seeker.db, seek)).toEqual([true])
+})
+
+it('lets roles that may only delete dedupe keys and paces go on cancelling and sweeping', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 12)
+  const [app, sweeper] = [await addRole('app'), await addRole('sweeper')]
+  for (const { name } of [app, sweeper]) await grantAsIn(db, 12, name)
+  await runScript(
+    db,
+    `revoke update on millrace.dedupe_keys from ${app.name}; revoke update on millrace.paces from ${sweeper.name}`,
+  )
+  await migrate(db, { files })
+  const message = await createMillrace({ db }).queue('mails').send({ type: 'mail', data: 1 })
+  expect(await createMillrace({ db: app.db }).queue('mails').cancel([message.id])).toEqual([true])
+  expect(await select(sweeper.db, 'select true from millrace.sweep_queues(100, null)')).toEqual([true])
 })
 
 it('gives a role with hand-picked grants what the functions of the last release did without', async () => {

@@ -137,6 +137,8 @@ function grantsOfRenamed(name: string, grants: readonly HeldGrant[], schema: str
 /** A privilege on one column, and what its holders now need too. */
 type ColumnNeed = [privilege: string, table: string, column: string, needed: string, on: string]
 
+const settledColumns = 'SELECT (tenant, "offset", lease_until)'
+
 /** Old calls now use new columns and tables, which a role with only some columns of a table would lack. */
 const columnNeedsOf: Record<string, ColumnNeed[]> = {
   '0082_shared_commits': [['SELECT', 'streams', 'id', 'SELECT (starts_after)', 'streams']],
@@ -156,6 +158,10 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['SELECT', 'installation', 'environment', 'SELECT', 'ancestry'],
     ['SELECT', 'webhooks', 'id', 'SELECT', 'set_aside'],
     ['SELECT', 'deliveries', 'state', 'SELECT (webhook_id, "offset", is_owed)', 'saved_deliveries'],
+  ],
+  '0115_settle_webhook': [
+    ['UPDATE', 'webhooks', 'due_at', `${settledColumns}, UPDATE (saturated)`, 'webhooks'],
+    ['UPDATE', 'webhooks', 'saturated', `${settledColumns}, UPDATE (due_at)`, 'webhooks'],
   ],
 }
 
@@ -251,6 +257,12 @@ const needsOf: Record<string, Needs> = {
     'DELETE deliveries': { saved_deliveries: all },
     'INSERT workers': { relay_state: 'EXECUTE' },
   },
+  // these rows are now locked before they are deleted, which needs UPDATE on some column
+  '0112_lock_order': {
+    'DELETE dedupe_keys': { dedupe_keys: 'UPDATE (unless_failed)' },
+    'DELETE paces': { paces: 'UPDATE (next_at)' },
+  },
+  '0115_settle_webhook': { 'EXECUTE wake_webhook': { events_after: 'EXECUTE' } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
