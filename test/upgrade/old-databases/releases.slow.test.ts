@@ -174,6 +174,20 @@ describe('a process of the last release, with the grants it had', { timeout }, (
   })
 })
 
+it("the last release delivers with this version's grants", { timeout }, async () => {
+  const receiver = await startReceiver()
+  onTestFinished(receiver.close)
+  const { db, addRole } = await createPlace()
+  const app = await addRole('app')
+  const filled = await restore(db, lastFormat, receiver.url)
+  await migrate(db, { files, grantTo: app.name })
+  // what its drains call, for a tenant's webhook
+  const pages = `select millrace.first_pages_2(array_agg(id), 10, 1000, '{}') from millrace.webhooks`
+  expect(await select(app.db, pages)).toHaveLength(1)
+  const { api } = await start(releases[lastFormat], 'serve', { DATABASE_URL: app.url })
+  await expectToGoOn(api, receiver, filled)
+})
+
 describe('an app of the last release, with the grants it had', { timeout }, () => {
   it("continues its runs on this version's schema", async () => {
     const receiver = await startReceiver()

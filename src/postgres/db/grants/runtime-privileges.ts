@@ -106,3 +106,6 @@ export const sequencePrivileges: Record<string, 'SELECT' | 'USAGE'> = {
   messages_id_seq: 'USAGE',
   lock_fence: 'USAGE',
 }
+
+/** Tables that the next release drops. The last one reads them, and may run with a role that was set up after the upgrade. */
+export const leftOverTables: readonly string[] = ['placements']

@@ -215,7 +215,8 @@ async function run(
     ifItExists(ensureAncestry(schema, missing.length > 0 && (await followsLoss(db)))),
     // the tables may have been moved here without their sequence
     `select "${schema}"."continue_offsets"(true)::text`,
-    ...(grants ?? []),
+    // a newer version may have dropped a table
+    ...(grants ?? []).map(ifItExists),
     // after the grants, because the new triggers need them
     ifItExists(`PERFORM "${schema}"."renew_watches"()`),
     // if the tables were dropped under a running app, it has to store its declarations again
