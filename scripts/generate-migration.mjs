@@ -91,11 +91,18 @@ function assertHarmless(parts) {
     )
 }
 
-/** The drops that a release has delayed, and that its processes can therefore do without. */
+/**
+ * The drops that the last release can do without: those that it has delayed itself, and those of a function that was already
+ * dropped once since then. Such a function has the name of an older one, so the processes of older releases would call it.
+ */
 function dueDrops(folder) {
   const released = readJson(journalOf(folder)).entries.findIndex(({ tag }) => tag === oldest)
   if (released === -1) throw new Error(`--oldest: there is no migration ${oldest}`)
-  return [...delayedDrops(textsOf(folder))].flatMap(([drop, index]) => (index <= released ? drop : []))
+  const texts = textsOf(folder)
+  const unreleased = new Set(texts.slice(released + 1).flatMap((text) => text.split('\n')))
+  return [...delayedDrops(texts)].flatMap(([drop, index]) =>
+    index <= released || unreleased.has(drop) ? drop : [],
+  )
 }
 
 /** Adds the due drops, our parts and the line about older processes to drizzle-kit's statements, and records the hash. */

@@ -408,6 +408,14 @@ it("a drain that is deployed before `migrate` asks for it, and takes nothing fro
   expect([await leases(), receiver.requests]).toEqual([before, []])
 })
 
+// Such a drain checks no migrations. With `find_work`, it would send events again and again, because it can't save their outcomes.
+it('W2: a drain from before the last release finds no function to claim with', async () => {
+  const { db } = await createPlace()
+  await restore(db, 11)
+  await migrate(db, { files })
+  await expect(select(db, `select millrace.find_work('{}')`)).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
+})
+
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
   const { db, addRole } = await createPlace()
   await restore(db, 10)
