@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { migratedTemplate } from '../../../support/migrated.ts'
@@ -11,6 +11,8 @@ export interface ReleaseCode {
   migratedTemplate: typeof migratedTemplate
   driveDatabase: typeof driveDatabase
   DrivenPlatform: typeof DrivenPlatform
+  /** Its platform takes a list of databases. */
+  takesList: boolean
 }
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url))
@@ -24,7 +26,10 @@ export async function loadRelease(commit?: string): Promise<ReleaseCode> {
     'test/runtime/edge/support/driven-platform.ts',
   ]
   const modules = await Promise.all(files.map((file) => import(pathToFileURL(join(folder, file)).href)))
-  return Object.assign({}, ...modules) as ReleaseCode
+  return Object.assign(
+    { takesList: existsSync(join(folder, 'src/server/databases')) },
+    ...modules,
+  ) as ReleaseCode
 }
 
 function unpack(commit: string): string {

@@ -66,7 +66,10 @@ async function playAll(way: Way, groups: Endpoint[][]): Promise<History[]> {
   for (const endpoints of groups) {
     await admin.query('create database played template migrated')
     const database = await code.driveDatabase(urlOf('played'))
-    const platform = new code.DrivenPlatform(database, ways[way].options)
+    const platform = new code.DrivenPlatform(
+      code.takesList ? ([database] as never) : database,
+      ways[way].options,
+    )
     const played = await play(platform, endpoints)
     await platform.close()
     await database.close()
