@@ -9,6 +9,8 @@ import { describeAddress } from '../runtime/node/open-database.ts'
 export interface OtherDatabase {
   description: string
   isMigrated: boolean
+  /** Whether the database of DATABASE_URL has the tables. */
+  isPooledMigrated: boolean
   problem: string
 }
 
@@ -38,6 +40,11 @@ export async function findOtherDatabase(
       return {
         description,
         isMigrated: (await readApplied((text) => direct.query(text), db.schema)).length > 0,
+        isPooledMigrated: await readApplied((text) => runQuery(db, sql.raw(text)), db.schema).then(
+          (applied) => applied.length > 0,
+          // the app's role may lack the grant
+          () => true,
+        ),
         problem: `DATABASE_URL (${describeAddress(databaseUrl)}) and DATABASE_URL_UNPOOLED (${description}) lead to different databases: correct one of them`,
       }
     }

@@ -11,6 +11,9 @@ import { readMigrationFiles } from '../postgres/db/migrate/node-files.ts'
 import { objectsOf } from '../postgres/db/migrate/objects.ts'
 import type { Db } from '../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
+import { silentLog } from '../base/ports/system-ports.ts'
+import type { Settings } from '../admin/settings/settings.ts'
+import { openDatabase, type OpenedDatabase } from '../runtime/node/open-database.ts'
 import { checkCertificateFiles } from './certificate-files.ts'
 import { forDeploy } from './chosen-database.ts'
 import { hasDrizzle } from './has-drizzle.ts'
@@ -36,7 +39,7 @@ export interface MigrateFlags {
 export async function runMigrate(given: Io, { dryRun, deploy, role, yes }: MigrateFlags): Promise<void> {
   const io = deploy ? forDeploy(given) : given
   if (deploy) checkCertificateFiles(io)
-  await withDatabase(io, 'millrace migrate', async ({ db, description: ofSettings }, settings) => {
+  await withDatabaseToMigrate(io, async ({ db, description }, settings) => {
     if (deploy) await assertSomebodySends(io, db)
     const files = await readMigrationFiles()
     const { newDatabaseEnvironment: environment } = settings
@@ -44,12 +47,6 @@ export async function runMigrate(given: Io, { dryRun, deploy, role, yes }: Migra
     const warn = (text: string | null): void => {
       if (text !== null) io.stdout.write(`${style.yellow('warning')} ${text}\n`)
     }
-    const other = await findOtherDatabase(db, settings, io.signal)
-    if (other !== null) {
-      assertMayBeMeant(other, io)
-      warn(other.problem)
-    }
-    const description = other === null ? ofSettings : `${other.description} (DATABASE_URL_UNPOOLED)`
     const done = await migrate(db, {
       ...{ files, dryRun, environment, signal: io.signal, ...(role && { grantTo: role }) },
       confirmed: yes,
@@ -81,7 +78,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role, yes }: Migra
         : `${ok}${applied.length} of ${files.length} migrations ${dryRun ? 'are missing in' : 'were applied to'} schema ${db.schema}: ${description}\n`,
     )
     // after drizzle-kit, a repair names the database
-    if (!dryRun && other === null && (already.length === 0 || done.repairs !== undefined)) {
+    if (!dryRun && (already.length === 0 || done.repairs !== undefined)) {
       const owner = await readOwner(db).catch(() => null)
       if (owner?.environment)
         io.stdout.write(`${ok}the database is named "${printable(owner.environment)}"\n`)
@@ -106,9 +103,32 @@ export async function runMigrate(given: Io, { dryRun, deploy, role, yes }: Migra
     )
 }
 
-/** A script may choose its database with the direct address alone: to upgrade it, or to override a file. */
-function assertMayBeMeant({ isMigrated, problem }: OtherDatabase, { sources }: Io): void {
-  if (isMigrated || sources.DATABASE_URL !== sources.DATABASE_URL_UNPOOLED) return
+/** `migrate` uses both addresses. If they led to two databases, it would compare the migrations of one with the tables of the other. */
+function withDatabaseToMigrate(
+  io: Io,
+  work: (opened: OpenedDatabase, settings: Settings) => Promise<void>,
+): Promise<void> {
+  const applicationName = 'millrace migrate'
+  return withDatabase(io, applicationName, async (opened, settings) => {
+    const other = await findOtherDatabase(opened.db, settings, io.signal)
+    if (other === null) return work(opened, settings)
+    assertMayBeMeant(other, io)
+    io.stdout.write(`${createStyle(io.stdout, io.env).yellow('warning')} ${other.problem}\n`)
+    const ofDirect = { ...settings, databaseUrl: settings.directUrl }
+    const direct = await openDatabase(ofDirect, { log: silentLog, applicationName })
+    const description = `${other.description} (DATABASE_URL_UNPOOLED)`
+    await work({ ...direct, description }, ofDirect).finally(() => direct.close())
+  })
+}
+
+/**
+ * A script may choose its database with the direct address alone: to upgrade it, or to override a file. But beside a
+ * DATABASE_URL without tables, a direct address with tables is a leftover, unless it overrides a file.
+ */
+function assertMayBeMeant({ isMigrated, isPooledMigrated, problem }: OtherDatabase, { sources }: Io): void {
+  const isFromElsewhere = sources.DATABASE_URL !== sources.DATABASE_URL_UNPOOLED
+  const overridesFile = isFromElsewhere && sources.DATABASE_URL !== undefined
+  if (isMigrated ? isPooledMigrated || overridesFile : isFromElsewhere) return
   throw new MillraceError('INVALID_SETTING', problem, { details: { setting: 'DATABASE_URL_UNPOOLED' } })
 }
 

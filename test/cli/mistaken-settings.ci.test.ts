@@ -45,6 +45,28 @@ it('`migrate` warns and names the direct address if that has the tables, or over
   }
 })
 
+it('`migrate` only names the mismatch if DATABASE_URL is new, and the direct address is still the old one', async () => {
+  const [DATABASE_URL, { databaseUrl: DATABASE_URL_UNPOOLED }] = [await emptyDatabase(), await serve()]
+  const cwd = folderWith({
+    '.env': `DATABASE_URL=${DATABASE_URL}\nDATABASE_URL_UNPOOLED=${DATABASE_URL_UNPOOLED}`,
+  })
+  for (const options of [{ env: { DATABASE_URL, DATABASE_URL_UNPOOLED } }, { cwd, env: { DATABASE_URL } }]) {
+    const { code, out, err } = await run(['migrate'], options)
+    expect([code, out]).toEqual([1, ''])
+    expect(err).toMatch(/^.*lead to different databases: correct one of them.*\n$/)
+  }
+})
+
+it('`migrate` only reads the database of a direct address that overrides a file', async () => {
+  const cwd = folderWith({ '.env': `DATABASE_URL=${await emptyDatabase()}` })
+  const env = { DATABASE_URL_UNPOOLED: await emptyDatabase() }
+  for (const result of ['were applied', 'is up to date'])
+    expect(await run(['migrate'], { cwd, env })).toMatchObject({
+      code: 0,
+      out: expect.stringContaining(result),
+    })
+})
+
 it('a first `migrate` accepts two addresses of one database, and prints the name that it gives', async () => {
   const DATABASE_URL = await emptyDatabase()
   const direct = new URL(DATABASE_URL)
