@@ -45,6 +45,10 @@ async function serve(program: { script: string }, env: Record<string, string>): 
   return server
 }
 
+function migrateAt({ url }: Place, ...flags: string[]): Promise<string> {
+  return runCommand(present(), ['migrate', ...flags], { DATABASE_URL: url })
+}
+
 function publishIn({ db }: Place, tenant: string): Promise<unknown> {
   return select(db, `select millrace.publish_event('orders', 'placed', '1', tenant => '${tenant}')::text`)
 }
@@ -104,8 +108,6 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
     await receiver.waitFor(() => receivedAt(receiver, 'witness').length === 6)
     const all = receivedAt(receiver, 'witness')
 
-    const migrateAt = ({ url }: Place, ...flags: string[]): Promise<string> =>
-      runCommand(present(), ['migrate', ...flags], { DATABASE_URL: url })
     const untouched = await describeSchema(home.db)
     await expect(migrateAt(home)).rejects.toThrow(/than "home" have .* 1 tenant \("moved"\).*migrate --yes/)
     expect(await migrateAt(home, '--dry-run')).toContain('1 tenant ("moved")')
@@ -114,10 +116,13 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
       code: 'CONFLICT',
       message: expect.stringContaining('"eu" is one of several, and only has 1 tenant ("moved")'),
     })
+    await before.stop()
+    const unseen = await startServer(old, 'api', env)
+    onTestFinished(async () => void (await unseen.stop()))
     await migrateAt(home, '--yes')
     // a server that wasn't stopped must not take the tenant's events into the home database
-    await expect(before.api('GET /tenants/moved')).rejects.toThrow('NOT_MIGRATED')
-    await before.stop()
+    await expect(unseen.api('GET /tenants/moved')).rejects.toThrow('NOT_MIGRATED')
+    await unseen.stop()
     await migrate(eu.db, { files, confirmed: true })
 
     const servers: Server[] = []
@@ -142,6 +147,73 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
       expect(await select(db, 'select tenant from millrace.placements')).toEqual([])
     await Promise.all(servers.map((server) => server.stop()))
     for (const { db } of [home, eu]) await expectLikeNew(db, { files })
+  })
+
+  it('revoke the keys of tenants that live elsewhere, and name those keys and their sources first', async () => {
+    const { home, env, command } = await install()
+    await publishIn(home, 'away')
+    await command('tenants move away --to eu')
+    const before = await serve(old, env)
+    const keyOf = (tenant: string, more = {}): Promise<{ id: string; key: string }> =>
+      before.api('POST /keys', { name: tenant, scopes: ['read', 'publish'], tenant, ...more })
+    const kept = await keyOf('stays')
+    const revoked = [await keyOf('away'), await keyOf('away', { streamPrefix: 'orders' })]
+    for (const tenant of ['stays', 'away']) {
+      await before.api(`PUT /sources/of-${tenant}`, {
+        provider: 'github',
+        secret: 'a-secret-of-github',
+        tenant,
+      })
+    }
+    await before.api('POST /streams/orders/events', { type: 'placed', tenant: 'stays', data: 1 })
+    await before.stop()
+
+    for (const flag of ['--dry-run', '--yes']) {
+      const out = await migrateAt(home, flag)
+      for (const { id } of revoked) {
+        expect(out).not.toContain(`keys update ${id}`)
+        expect(out).toMatch(new RegExp(`${id}.* is revoked.*"eu"`))
+      }
+      expect(out).toContain(`keys update ${kept.id}`)
+      expect(out.match(/the source "[\w-]+"/g)).toEqual(['the source "of-away"'])
+    }
+    const { api } = await serve(present(), { DATABASE_URL: home.url })
+    const publishWith = ({ key }: { key: string }): Promise<unknown> =>
+      api('POST /streams/orders/events', { type: 'placed', data: 1 }, { authorization: `Bearer ${key}` })
+    await publishWith(kept)
+    for (const key of revoked) await expect(publishWith(key)).rejects.toThrow('UNAUTHORIZED')
+    expect(await select(home.db, 'select name from millrace.sources order by 1')).toEqual([
+      'of-away',
+      'of-stays',
+    ])
+  })
+
+  it('are not separated while an old worker runs', async () => {
+    const { home, eu, env, command } = await install()
+    await publishIn(home, 'away')
+    await command('tenants move away --to eu')
+    const before = await serve(old, env)
+    for (const { db } of [home, eu]) {
+      await vi.waitFor(async () => {
+        expect(await select(db, 'select o_name from millrace.present_workers()')).toHaveLength(1)
+      }, 30_000)
+      await expect(migrate(db, { files, confirmed: true })).rejects.toMatchObject({
+        code: 'DATABASE_BUSY',
+        message: expect.stringContaining('Stop all old processes'),
+      })
+    }
+    await before.api('POST /streams/orders/events', { type: 'placed', tenant: 'away', data: 1 })
+
+    await command('tenants move away --to home')
+    await migrate(home.db, { files })
+  })
+
+  it('each ask for the old encryption key', async () => {
+    const { home, eu, command } = await install()
+    await publishIn(home, 'away')
+    await command('tenants move away --to eu')
+    for (const { db } of [home, eu])
+      await expect(migrate(db, { files })).rejects.toThrow('must keep the old MILLRACE_ENCRYPTION_KEY')
   })
 
   it('need no confirmation once every tenant is back home, and then can be joined no more', async () => {

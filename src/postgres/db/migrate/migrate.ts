@@ -14,12 +14,18 @@ import { nameKeyStreams } from './key-streams.ts'
 import { followsLoss } from './lost-data.ts'
 import { recordOf, sqlFor, type MigrationFile } from './migration-file.ts'
 import { assertComplete, droppedBy, isView } from './objects.ts'
-import { olderProcessesText } from './older-processes.ts'
+import { olderProcessesText, separatedProcessesText } from './older-processes.ts'
 import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
 import { reviewedAfter, reviewUpgrade } from './review/review.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
-import { guardSeparation, readJoined, separatesDatabases, separationRefusal } from './several-databases.ts'
+import {
+  guardSeparation,
+  losesTenants,
+  readJoined,
+  separatesDatabases,
+  separationRefusal,
+} from './several-databases.ts'
 import { assertNoOldSourceTypes } from './source-types.ts'
 import { locksOf } from './table-locks.ts'
 import { watchedLocks } from './watched-locks.ts'
@@ -34,7 +40,7 @@ export interface MigrateOptions {
   environment?: string | null
   /** Grant this role what it needs to run Millrace: see `grantStatements`. Default: none. */
   grantTo?: string
-  /** Confirms that a database which was one of several becomes an installation of its own. Default: false. */
+  /** Confirms that a database which was one of several becomes an installation of its own, which revokes the API keys of tenants that live elsewhere. Default: false. */
   confirmed?: boolean
   /** Ends the call with ABORTED. A migration that the database has begun is applied completely or not at all. */
   signal?: AbortSignal | undefined
@@ -69,7 +75,8 @@ export interface Migrated {
 
 /**
  * Creates the tables, or updates them to this version. Any number of processes can call it at the same time, also
- * through a pooler. Each file is applied once, in its own transaction. Afterwards, there is exactly one `installation` row. It never deletes rows.
+ * through a pooler. Each file is applied once, in its own transaction. Afterwards, there is exactly one `installation` row. It deletes no data,
+ * except the API keys that `confirmed` revokes.
  *
  * It gives way to the app's transactions, and doesn't queue up for a table behind a long one, such as a backup.
  *
@@ -160,8 +167,11 @@ async function run(
   if (missing.length > 0) await assertCitusPlacement(db)
   const pending = files.filter(({ name }) => missing.includes(name))
   const joined = already.length > 0 && pending.some(separatesDatabases) ? await readJoined(migrator) : null
-  const busy = missing.length > 0 && already.length > 0 ? await olderProcessesText(migrator) : null
-  const refusal = busy ?? separationRefusal(joined, confirmed)
+  const older = missing.length > 0 && already.length > 0 ? await olderProcessesText(migrator) : null
+  const conflict = separationRefusal(joined, confirmed)
+  const separates = conflict === null && losesTenants(joined)
+  const busy = older ?? (separates ? await separatedProcessesText(migrator) : null)
+  const refusal = busy ?? conflict
   if (refusal !== null && options.dryRun !== true)
     throw new MillraceError(busy === null ? 'CONFLICT' : 'DATABASE_BUSY', refusal, { details: { schema } })
   const repairs = repairsOf(found)
@@ -182,7 +192,7 @@ async function run(
   const reviewed = files.find(({ name }) => name > reviewedAfter)?.name
   async function review(next: readonly string[]): Promise<void> {
     if (options.onReview === undefined || !upgrades || !next.some((name) => name === reviewed)) return
-    for (const line of await reviewUpgrade(migrator)) options.onReview(line)
+    for (const line of await reviewUpgrade(migrator, joined?.isHome)) options.onReview(line)
   }
   if (options.dryRun === true || format === 1) await review(missing)
   if (options.dryRun === true) return { ...result, ...revokesOf(await openFunctions(db, files)) }

@@ -57,18 +57,23 @@ export async function readJoined({ connection, schema }: Migrator): Promise<Join
   return row === undefined ? null : (JSON.parse(String(row.joined)) as JoinedDatabase)
 }
 
+/** False for a home database that has all tenants: nothing changes for those, or for its processes. */
+export function losesTenants(joined: JoinedDatabase | null): boolean {
+  return joined !== null && (!joined.isHome || joined.placed.length > 0)
+}
+
 /** Why the database can't be migrated yet, and what to do; null: it can. */
 export function separationRefusal(joined: JoinedDatabase | null, confirmed: boolean): string | null {
   if (joined === null) return null
   const { name, isHome, moving, placed } = joined
   if (moving.length > 0)
     return `the move of ${tenantsText(moving)} to or from the database "${name}" is not finished, and this version can't move tenants. Finish it with Millrace 0.9.0 and MILLRACE_DATABASES: run its command \`tenants move TENANT --to DATABASE\` again, until it has removed the old copy. Then migrate again`
-  if (confirmed || (isHome && placed.length === 0)) return null
+  if (confirmed || !losesTenants(joined)) return null
   const confirm =
-    'stop every process that has MILLRACE_DATABASES, and confirm with `millrace migrate --yes` (in the library, `confirmed: true`)'
+    'stop every process that has MILLRACE_DATABASES, and confirm with `millrace migrate --yes` (in the library, `confirmed: true`). Each database must keep the old MILLRACE_ENCRYPTION_KEY, or its webhooks deliver nothing'
   return isHome
-    ? `this version uses one database, but other databases than "${name}" have the events and webhooks of ${tenantsText(placed)}. What you publish for those tenants here would no longer reach their webhooks, also through their API keys and sources. Either move them here with Millrace 0.9.0: run its command \`tenants move TENANT --to ${name}\`. Or run each database as an installation of its own, and publish for each tenant in its database. For that, ${confirm}`
-    : `this version uses one database, but "${name}" is one of several, and only has ${tenantsText(placed)}. All other tenants live elsewhere, and what you publish for them here would not reach their webhooks. The home database has all API keys, sources, queues and schedules, so migrate that one first. To run "${name}" as an installation of its own, with new API keys and the same MILLRACE_ENCRYPTION_KEY, ${confirm}`
+    ? `this version uses one database, but other databases than "${name}" have the events and webhooks of ${tenantsText(placed)}. What you publish for those tenants here would no longer reach their webhooks, also through their sources. Either move them here with Millrace 0.9.0: run its command \`tenants move TENANT --to ${name}\`. Or run each database as an installation of its own, and publish for each tenant in its database. That revokes their API keys here: \`millrace migrate --dry-run\` lists those, and their sources. To do so, ${confirm}`
+    : `this version uses one database, but "${name}" is one of several, and only has ${tenantsText(placed)}. All other tenants live elsewhere, and what you publish for them here would not reach their webhooks. The home database has all API keys, sources, queues and schedules, so migrate that one first. To run "${name}" as an installation of its own, with new API keys, ${confirm}`
 }
 
 function tenantsText(tenants: readonly string[]): string {
@@ -81,6 +86,9 @@ function tenantsText(tenants: readonly string[]): string {
 /**
  * Statements that begin that migration's transaction, and repeat the check under its locks. The migration itself locks
  * `placements`, which every move writes first in the home database.
+ *
+ * There, they also revoke the keys of tenants that live elsewhere, which would publish where no webhook listens. The webhooks
+ * that such a key owns are in its tenant's database.
  */
 export function guardSeparation(schema: string, joined: JoinedDatabase | null, confirmed: boolean): string[] {
   const check = `BEGIN
@@ -90,5 +98,10 @@ export function guardSeparation(schema: string, joined: JoinedDatabase | null, c
     END IF;
   END`
   const lock = `LOCK TABLE "${schema}"."events", "${schema}"."webhooks" IN SHARE ROW EXCLUSIVE MODE`
-  return [...(joined?.isHome === false ? [lock] : []), `DO ${quotedText(check)}`]
+  const revoke = `WITH gone AS (
+      DELETE FROM "${schema}"."api_keys" k USING "${schema}"."placements" p WHERE p.tenant = k.tenant AND p.away RETURNING k.id
+    ) SELECT pg_notify('${schema}.wake', 'k')::text FROM gone LIMIT 1`
+  const guard = `DO ${quotedText(check)}`
+  if (joined === null) return [guard]
+  return joined.isHome ? [guard, revoke] : [lock, guard]
 }

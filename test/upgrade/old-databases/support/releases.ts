@@ -117,10 +117,11 @@ export type Server = MillraceProcess & { port: number; api: Api }
 
 const servers = {
   serve: { args: ['serve', '--deliver', '--host', '127.0.0.1'], ready: '"delivers"', port: /"port":(\d+)/ },
+  api: { args: ['serve', '--host', '127.0.0.1'], ready: '"delivers"', port: /"port":(\d+)/ },
   dev: { args: ['dev'], ready: serverEnv.MILLRACE_ROOT_KEY, port: /http:\/\/localhost:(\d+)/ },
 }
 
-/** Starts a server that delivers, on a free port. */
+/** Starts a server on a free port. All but `api` deliver. */
 export function startServer({ script }: Program, command: keyof typeof servers, env: Env): Promise<Server> {
   return start(script, servers[command], env)
 }

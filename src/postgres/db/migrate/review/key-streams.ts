@@ -36,12 +36,13 @@ export function keyStreamsText({ id, name, tenant, streams }: UnnamedKey): strin
   return `${key} only keeps the streams ${streams.replaceAll(',', ', ')}. If one of them is internal, name the others: ${command}`
 }
 
-/** Tenants' keys without a prefix, which reached every stream. */
+/** Tenants' keys without a prefix, which reached every stream. Those of tenants in other databases are revoked instead. */
 export const reviewKeyStreams: Review = async ({ connection, schema }) => {
   const rows = await connection.query(
     `with recursive unnamed as (
         select k.id, k.name, k.tenant from "${schema}"."api_keys" k
         where k.tenant is not null and k.stream_prefix is null and pg_catalog.cardinality(k.scopes) > 0
+          and not exists (select from "${schema}"."placements" p where p.tenant = k.tenant and p.away)
       ), wanted as (select distinct k.tenant from unnamed k), ${streamsOfTenants(schema)}
       select k.*, u.streams from unnamed k left join used u on u.tenant = k.tenant
       order by k.tenant, k.id`,
