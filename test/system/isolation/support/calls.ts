@@ -263,7 +263,7 @@ const tenantless: Record<string, string> = {
   store: 'stream queue topic lock notify batch transaction streams queues topics locks close listen deliver',
   'store.webhooks': webhookCalls,
   client:
-    'stream streams job jobs queue queues topic topics lock locks activity databases workers unattendedJobs overview search notify received health',
+    'stream streams job jobs queue queues topic topics lock locks activity workers unattendedJobs overview search notify received health',
   'client.webhooks': `${webhookCalls} sign eventDeliveries`,
   'client.session': 'begin get end',
   'client.stream': `${streamCalls} head exists`,
