@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { getTableName, sql } from 'drizzle-orm'
 import { getTableConfig, type PgTable } from 'drizzle-orm/pg-core'
 import { textArray } from '../../postgres/db/array-literal.ts'
 import type { Db } from '../../postgres/db/port.ts'
@@ -14,7 +14,8 @@ export interface Addition {
 
 /** One statement on the catalog, which every role can run. A foreign key also counts for the table that it refers to. */
 export function listAdditions(db: Db): Promise<readonly Addition[]> {
-  const own = tablesWhere(() => true).flatMap((key) => namesIn(db.tables[key]))
+  // the schema can also have tables that wait for the next release to drop them
+  const tables = tablesWhere(() => true).map((key) => db.tables[key])
   return runQuery<Addition>(
     db,
     sql`select a.kind, a.name::text as name, t.relname::text as "table"
@@ -32,7 +33,8 @@ export function listAdditions(db: Db): Promise<readonly Addition[]> {
           join pg_catalog.pg_proc f on f.oid = g.tgfoid join pg_catalog.pg_class c on c.oid = g.tgrelid
           where not g.tgisinternal and g.tgenabled::text <> 'D'::text and (f.pronamespace <> c.relnamespace or f.proconfig is null)
       ) a (kind, name, relation) on a.relation = t.oid
-      where a.name <> all (${textArray(own)}::name[])
+      where t.relname = any (${textArray(tables.map((table) => getTableName(table)))}::name[])
+        and a.name <> all (${textArray(tables.flatMap(namesIn))}::name[])
       order by 3, 1, 2`,
   )
 }
