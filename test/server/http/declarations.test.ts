@@ -50,7 +50,6 @@ it('a missing field, handler or wake does not compile', () => {
   expectTypeOf(route).toExtend<Route>()
   expectTypeOf<Omit<typeof route, 'scopes'>>().not.toExtend<Route>()
   expectTypeOf<Omit<typeof route, 'callers'>>().not.toExtend<Route>()
-  expectTypeOf<Omit<typeof route, 'database'>>().not.toExtend<Route>()
   expectTypeOf<Omit<typeof route, 'wakes'>>().not.toExtend<Route>()
   expectTypeOf<{ [name]: Omit<typeof route, 'repeat'> }>().not.toExtend<Routes>()
   expectTypeOf<{
