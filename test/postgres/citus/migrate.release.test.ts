@@ -1,5 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
+import { leftOverTables } from '../../../src/postgres/db/grants/runtime-privileges.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { appWith } from '../../app/support/apps.ts'
@@ -17,12 +18,13 @@ async function failuresOf(cluster: Cluster, at?: string): Promise<string> {
   return out.match(/^✗.*/gm)?.join('\n') ?? ''
 }
 
-/** Afterwards, each of Millrace's tables has the trigger, and Citus manages none of them. */
+/** Afterwards, each table that Millrace writes has the trigger, and Citus manages none of them. */
 async function expectMigration(cluster: Cluster, at?: string): Promise<void> {
   const done = await cluster.command(['migrate', '--role', cluster.roleOf('runtime')], at)
   expect(done).toMatchObject({ code: 0, err: '', out: expect.not.stringContaining('warning') })
   const unguarded = `select c.oid::regclass::text from pg_class c
     where relnamespace = 'millrace'::regnamespace and relkind = 'r' and relpersistence = 'p'
+      and relname <> all ('{${leftOverTables.join()}}')
       and not exists (select from pg_trigger where tgrelid = c.oid and tgname = 'two_phase_commit' and tgenabled = 'O')`
   for (const query of [unguarded, 'select logicalrelid::text from pg_dist_partition'])
     expect(await ask(cluster.url(), query)).toEqual(['millrace.two_phase_commit'])
