@@ -31,9 +31,9 @@ export function createJob(runtime: Runtime, job: DeclaredJob): Job {
   return {
     ...withoutTx,
     ...createOutputs(runtime, name),
-    ...expose<Sends, Connections>(sendCallsOf(job), path, ({ store }) => store.queue(name)),
-    ...expose(runCalls, path, ({ db }) => createRuns(runtime, db, name)),
-    ...expose(scheduleCallsOf(job), path, ({ db }) => createJobSchedules(db, name)),
+    ...expose<Sends, Connections>(sendCallsOf(job), path, ({ store }) => store.queue(name), name),
+    ...expose(runCalls, path, ({ db }) => createRuns(runtime, db, name), name),
+    ...expose(scheduleCallsOf(job), path, ({ db }) => createJobSchedules(db, name), name),
   } as unknown as Job
 }
 

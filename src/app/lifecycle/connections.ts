@@ -54,10 +54,6 @@ export interface Connections extends Opened, Target {
   deployment: KeptDeployment
   afterDeclaring: AfterDeclaring
   routerOf(job: string): JobRouter | undefined
-  /** Keeps an invocation alive for a call that nobody has awaited yet. In a process, it is added to `held`. */
-  waitUntil(call: Promise<unknown>): void
-  /** `close` waits for these, or a script could exit before they have run. */
-  held: ReadonlySet<Promise<unknown>>
   /** For `job.result`. Undefined in a serverless function. */
   listener: BriefListener | undefined
   /** The dispatcher of a web process or a script. */
@@ -118,15 +114,8 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   })
   const routerOf = createJobRouters({ ...setup, store, db: resources.db, deployment, isServerless })
   const listener = platform.process && !isServerless ? new BriefListener(opened) : undefined
-  const held = new Set<Promise<unknown>>()
-  function waitUntil(call: Promise<unknown>): void {
-    const ofHost = setup.host().waitUntil
-    if (ofHost !== undefined) return ofHost(call)
-    held.add(call)
-    void call.then(() => held.delete(call))
-  }
   return {
-    ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, routerOf, waitUntil, held },
+    ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, routerOf },
     telling,
     listener,
     identity: { address: options.db === undefined ? settings.databaseUrl : null, name: options.name },

@@ -63,7 +63,7 @@ export class Wiring {
       ports: setup.ports,
       writes: setup.writes,
       open: () => this.open(),
-      waitUntil: (work) => this.connect().waitUntil(work),
+      waitUntil: (work) => this.host().waitUntil?.(work),
       afterDeclaring: (connections, options, call) =>
         this.#isWarm(connections) ? call() : connections.afterDeclaring(options, call),
     }
@@ -179,7 +179,7 @@ export class Wiring {
   async close(order: StopOrder, last: () => Promise<void>): Promise<void> {
     const connections = this.#connections.get(this.host().env)
     const stopped = [...this.#draining].flatMap(([{ signal }, running]) => (signal.aborted ? running : []))
-    await order.until('save', Promise.allSettled([...stopped, ...(connections?.held ?? [])]))
+    await order.until('save', Promise.allSettled(stopped))
     await order.until('save', Promise.resolve(connections?.remote.stop?.()).then(last))
     this.#connections = new WeakMap()
     this.#fixedHost = undefined

@@ -59,7 +59,7 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
     on: (...types) => selectionOf(declared, types),
     token: (options) => streamToken(runtime, name, options),
   }
-  return { ...withoutTx, ...expose(callsOf(runtime, declared), runtime.path, handleOf) } as AppStream
+  return { ...withoutTx, ...expose(callsOf(runtime, declared), runtime.path, handleOf, name) } as AppStream
 }
 
 function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {

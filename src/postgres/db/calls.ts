@@ -91,11 +91,13 @@ type Members = Record<string, Method>
  * Returns the public form of a handle. It opens nothing until a call is made.
  *
  * @param create makes the handle, once for each database
+ * @param owner the handle's name, for messages
  */
 export function expose<Handle extends object, Opened extends Target>(
   table: NoInfer<Calls<Handle>>,
   path: CallPath<Opened>,
   create: (opened: Opened) => Handle,
+  owner?: string,
 ): Omit<Handle, 'name'> {
   // kept, because concurrent calls of one handle share their statements
   const handles = new WeakMap<Opened, Handle>()
@@ -106,12 +108,17 @@ export function expose<Handle extends object, Opened extends Target>(
   function memberOf(name: string, described: Call | Branch | 'direct'): object {
     const methodOf = (opened: Opened): Method => handleOf(opened)[name]!
     if (described === 'direct') return (...given: unknown[]) => methodOf(path.open())(...given)
-    if (!('calls' in described)) return (...given: unknown[]) => enter(path, described, methodOf, given)
+    const fullName = owner === undefined ? name : `${owner}.${name}`
+    if (!('calls' in described))
+      return (...given: unknown[]) => enter(path, described, fullName, methodOf, given)
     const { calls, assertArguments } = described
-    if (assertArguments === undefined) return expose<object, Opened>(calls, path, methodOf)
+    if (assertArguments === undefined) return expose<object, Opened>(calls, path, methodOf, name)
     return (own: string, options?: object) => {
       assertArguments(own, options)
-      return { name: own, ...expose<object, Opened>(calls, path, (opened) => methodOf(opened)(own, options)) }
+      return {
+        name: own,
+        ...expose<object, Opened>(calls, path, (opened) => methodOf(opened)(own, options), own),
+      }
     }
   }
   const exposed: Record<string, object> = {}
@@ -124,6 +131,7 @@ export function expose<Handle extends object, Opened extends Target>(
 function enter<Opened extends Target>(
   path: CallPath<Opened>,
   call: Call,
+  name: string,
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
@@ -131,7 +139,12 @@ function enter<Opened extends Target>(
   const db = options?.tx
   if (db !== undefined && mayBeBatched(db)) {
     const copy = { ...options }
-    return hold(db, (tx) => enter(path, call, methodOf, given.with(call.options!, { ...copy, tx })), path)
+    return hold(
+      name,
+      db,
+      (tx) => enter(path, call, name, methodOf, given.with(call.options!, { ...copy, tx })),
+      path,
+    )
   }
   if (call.sends && sendWatchers.count > 0) noteSend()
   const making = make(path, call, methodOf, given)

@@ -6,7 +6,7 @@ import type { BatchDatabase } from './adapters/http-database.ts'
 import { retryingOutdated } from './batch.ts'
 import { joinBatches, onItsOwn, refuseCalls, type HeldCall } from './join-batch.ts'
 
-/** What a call needs if nobody awaits it. */
+/** What a call needs to report that nobody has awaited it. */
 export interface HoldParts {
   ports: Pick<Ports, 'clock' | 'log'>
   waitUntil?: ((work: Promise<unknown>) => void) | undefined
@@ -45,11 +45,12 @@ export type BatchItem<Result> = Promise<Result> & {
   readonly _: { readonly dialect: 'pg'; readonly result: Result }
 }
 
-/** A call that nobody awaits still runs, but until then, a list that is being built can take it. */
-const holdMs = 2_000
+/** A call that hasn't started by then is logged. It can still be awaited or batched later. */
+const forgottenMs = 2_000
 
-/** Holds a call until it is awaited, or the `batch` of `db` takes it. */
+/** Holds a call until it is awaited, or the `batch` of `db` takes it. Otherwise it never runs: its batch may have failed to begin. */
 export function hold(
+  name: string,
   db: BatchDatabase,
   run: HeldCall['run'],
   { ports, waitUntil }: HoldParts,
@@ -66,17 +67,15 @@ export function hold(
   }
   const runAlone = (): void => take(() => retryingOutdated(() => run(onItsOwn(db))))
 
-  async function runIfForgotten(): Promise<void> {
-    await sleep(ports.clock, holdMs, taken.signal)
+  async function logIfForgotten(): Promise<void> {
+    await sleep(ports.clock, forgottenMs, taken.signal)
     if (taken.signal.aborted) return
-    ports.log.warn(
-      { holdMs },
-      'A call with `{ tx: db }` was neither awaited nor passed to db.batch in time, so it commits by itself. If it was meant for a batch, put it at the end of the list, after anything that can throw or is awaited',
+    ports.log.error(
+      { call: name },
+      `${name} has not run: with \`{ tx: db }\`, a call only starts when you await it, or when db.batch takes it. Add the missing \`await\`, unless its batch failed before it began`,
     )
-    runAlone()
-    await result.catch((err: unknown) => ports.log.error({ err }, 'A call that nobody awaited has failed'))
   }
-  const watching = runIfForgotten()
+  const watching = logIfForgotten()
   try {
     waitUntil?.(watching)
   } catch {

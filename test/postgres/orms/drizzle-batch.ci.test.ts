@@ -147,11 +147,13 @@ describe.each(['serverless functions', 'a started app'])("Drizzle's db.batch in 
 it.each([
   ['a stream', (app: App) => app.stream(name)],
   ['app.store', (app: App) => app.store.stream(name)],
-])('Q3: app.close() waits for a call of %s that nobody has awaited', async (_, streamOf) => {
+])('Q3: app.close() does not start a call of %s that nobody has awaited', async (_, streamOf) => {
   const app = apps.create()
-  void streamOf(app).publish(placed(1), { tx: db })
+  const call = streamOf(app).publish(placed(1), { tx: db })
   await app.close()
-  expect(await stored()).toEqual([0, 1])
+  expect(await stored()).toEqual([0, 0])
+  // so that no later test gets its error
+  await call
 })
 
 describe("a call with Drizzle's neon-http database as its tx", () => {
@@ -185,13 +187,54 @@ describe("a call with Drizzle's neon-http database as its tx", () => {
     expect(await stored()).toEqual([1, 1])
   })
 
-  it('N5: runs if nobody awaits it, keeps the invocation alive for that, and is then refused by a batch', async () => {
+  it.each<[string, () => unknown]>([
+    ['nobody awaits it', () => void publish()],
+    [
+      'a later item throws before the batch begins',
+      () => expect(() => db.batch([insert(1), publish(), db.insert(orders).values([])])).toThrow('values()'),
+    ],
+    [
+      'a later item hangs',
+      () => void (async () => db.batch([publish(), await new Promise<never>(() => {})]))(),
+    ],
+  ])(
+    'Q3: never runs if %s, and keeps the invocation alive for an error that names it',
+    async (_, program) => {
+      program()
+      expect(watched.waiting.size).toBe(1)
+      await watched.advance(2_000)
+      await Promise.all(watched.waiting)
+      expect(watched.logged).toEqual([expect.stringContaining(`${name}.publish has not run`)])
+      // a call that had started would be stored before this one
+      await publish()
+      expect(await stored()).toEqual([0, 1])
+    },
+  )
+
+  it('Q3: joins its batch, however slow a later item is', async () => {
     const call = publish()
+    await watched.advance(60_000)
+    await db.batch([call, insert(1)])
+    expect(await stored()).toEqual([1, 1])
+  })
+
+  it.each<[string, (call: Promise<unknown>) => unknown]>([
+    ['await', async (call) => void (await call)],
+    ['catch', (call) => void call.catch(() => {})],
+    ['finally', (call) => void call.finally(() => {})],
+    ['Promise.all', (call) => Promise.all([call, db.select().from(orders)])],
+    ['Promise.allSettled', (call) => void Promise.allSettled([call])],
+  ])('Q3 N5: %s starts it', async (_, start) => {
+    await start(publish())
+    await expect.poll(() => watched.delivered.length).toBe(1)
     await watched.advance(2_000)
-    await Promise.all(watched.waiting)
-    expect([await stored(), watched.delivered.length]).toEqual([[0, 1], 1])
-    expect(watched.logged).toEqual([expect.stringContaining('neither awaited nor passed to db.batch')])
-    await expect(db.batch([insert(1), call])).rejects.toThrow('at the end of the list')
+    expect([await stored(), watched.logged]).toEqual([[0, 1], []])
+  })
+
+  it('Q3: is refused by a batch once it has run', async () => {
+    const call = publish()
+    await call
+    await expect(db.batch([insert(1), call])).rejects.toThrow('without `await`')
     expect(await stored()).toEqual([0, 1])
   })
 
