@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { migrationScript } from '../project/docs/support/run-recipe.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
@@ -392,28 +392,94 @@ it("exports the destinations from all pages of Outpost's tenants with the guide'
   ])
 })
 
+/** Svix's API, with the required fields of its OpenAPI document. A number is a status, and other paths get 404. */
+function svixApi(answers: Record<string, object | object[] | number>) {
+  const stamps = { createdAt: '2026-01-01T00:00:00Z', updatedAt: '2026-01-01T00:00:00Z', metadata: {} }
+  const usual: Record<string, object> = {
+    secret: { key: secret },
+    headers: { headers: {}, sensitive: [] },
+    transformation: { enabled: false, code: null },
+    oauth: { enabled: false },
+    mtls: { enabled: false },
+    ca: { cert: null },
+  }
+  return async (url: string): Promise<Response> => {
+    const path = url.replace('https://api.eu.svix.com/api/v1/', '').replace(/\/?(\?.*)?$/, '')
+    const answer = answers[path] ?? usual[path.split('/').at(-1)!] ?? 404
+    if (typeof answer === 'number') return Response.json({ code: 'error', detail: path }, { status: answer })
+    if (!Array.isArray(answer)) return Response.json(answer)
+    // one item on each page
+    const at = Number(new URL(url).searchParams.get('iterator'))
+    const data = answer.slice(at, at + 1).map((item: object) => ({ ...stamps, ...item }))
+    return Response.json({ data, iterator: String(at + 1), done: at + 1 >= answer.length })
+  }
+}
+
+const svixEndpoint = (id: string, more = {}): object => ({ id, url: svix.url, description: '', ...more })
+
 it("reports what the guide's script finds in the region of a Svix token", async () => {
-  const answers: Record<string, object> = {
-    '': { done: true, data: [{ id: 'eu', throttleRate: 5 }] },
-    'eu/endpoint/': { done: true, data: ['a', 'b', 'c'].map((id) => ({ id, url: svix.url })) },
-    'eu/endpoint/a/transformation': { enabled: true, code: 'code' },
-    'eu/endpoint/b/oauth': { clientId: 'id' },
-    'eu/endpoint/c/transformation': { enabled: false, code: 'code' },
-  }
-  async function fetch(url: string): Promise<Response> {
-    const path = url.replace('https://api.eu.svix.com/api/v1/app/', '').split('?')[0]!
-    if (path.endsWith('/secret/')) return Response.json({ key: secret })
-    if (path.endsWith('/headers/')) return Response.json({ headers: {}, sensitive: [] })
-    return Response.json(answers[path] ?? {}, {
-      status: answers[path] ? 200 : path.endsWith('mtls') ? 403 : 404,
-    })
-  }
+  const fetch = svixApi({
+    app: [{ id: 'eu', name: 'EU', throttleRate: 5 }],
+    'app/eu/endpoint': [
+      ...['a', 'b', 'c', 'd'].map((id) => svixEndpoint(id, { channelsQuery: null, expiry: null })),
+      svixEndpoint('e', { channelsQuery: 'project_1' }),
+      svixEndpoint('f', { expiry: '2026-02-01T00:00:00Z' }),
+    ],
+    'app/eu/endpoint/a/transformation': { enabled: true, code: 'code' },
+    'app/eu/endpoint/b/oauth': { enabled: true, config: { clientId: 'id' } },
+    'app/eu/endpoint/c/transformation': { enabled: false, code: 'code' },
+    'app/eu/endpoint/c/mtls': 403,
+    'app/eu/endpoint/d/ca': { cert: 'PEM' },
+  })
   const entries = await exportWith('svix-endpoints.mjs', fetch, { SVIX_TOKEN: 'token.eu' })
   expect((await runImport(save('script', entries))).lines).toMatchObject([
     { problem: expect.stringContaining('transformation') },
     { problem: expect.stringContaining('OAuth') },
     { result: 'created', warnings: [expect.stringContaining('rate limit'), expect.stringContaining('mtls')] },
+    { problem: expect.stringContaining('certificate authority') },
+    { problem: expect.stringContaining('add a "filter"') },
+    { problem: expect.stringContaining('no events after 2026-02-01') },
   ])
+})
+
+it('names each receiver that Svix lists as a destination, and imports none of them', async () => {
+  const usual = { status: 'enabled', currentIterator: '0', batchSize: 100, maxWaitSecs: 1 }
+  const config = { url: svix.url, headers: { headers: {}, sensitive: [] } }
+  const fetch = svixApi({
+    app: [{ id: 'app_1', uid: 'sinks', name: 'Sinks' }],
+    'app/app_1/endpoint': [svixEndpoint('plain')],
+    'app/app_1/destination': [
+      { ...usual, id: 'fifo', type: 'fifoEndpoint', config },
+      { ...usual, id: 'poller', type: 'pollingEndpoint' },
+      { ...usual, id: 'bucket', type: 'amazonS3', config: { bucket: 'b' } },
+    ],
+  })
+  const entries = await exportWith('svix-endpoints.mjs', fetch, { SVIX_TOKEN: 'token.eu' })
+  const { code, lines } = await runImport(save('destinations', entries))
+  expect(code).toBe(1)
+  expect(lines).toMatchObject([
+    { problem: expect.stringMatching(/^it is a FIFO endpoint[^;]*$/) },
+    { problem: expect.stringMatching(/^it is a polling endpoint[^;]*$/) },
+    { problem: 'it is of type amazonS3, not a webhook' },
+    { result: 'created' },
+  ])
+})
+
+it("exports Svix's endpoints, but fails and names the application, if it may not list the destinations", async () => {
+  const fetch = svixApi({
+    app: [{ id: 'a', name: 'A' }],
+    'app/a/endpoint': [svixEndpoint('plain')],
+    'app/a/destination': 403,
+  })
+  const [process, log, error] = [{ env: { SVIX_TOKEN: 'token.eu' } }, vi.fn(), vi.fn()]
+  await runInNewContext(`(async () => {${migrationScript('svix-endpoints.mjs')}})()`, {
+    fetch,
+    process,
+    console: { log, error },
+  })
+  expect(log).toHaveBeenCalledOnce()
+  expect(error.mock.calls).toEqual([[expect.stringMatching(/^app\/a\/destination.*403: look for its FIFO/)]])
+  expect(process).toHaveProperty('exitCode', 1)
 })
 
 it.each([

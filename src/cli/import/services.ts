@@ -37,9 +37,14 @@ interface SvixEndpoint {
   filterTypes?: string[]
   eventTypes?: string[]
   channels?: string[]
+  channelsQuery?: string
+  expiry?: string
   transformation?: unknown
   oauth?: unknown
   mtls?: unknown
+  ca?: unknown
+  /** For a receiver that Svix doesn't list among the endpoints: its type. */
+  destination?: string
   appRateLimit?: unknown
   /** The settings that the export wasn't allowed to read. */
   unchecked?: string[]
@@ -68,6 +73,10 @@ const svixFields: Record<string, Schema> = {
   ...{ metadata: object, filterTypes: texts, eventTypes: texts, channels: texts, unchecked: texts },
   ...{ description: {}, throttleRate: {}, rateLimit: {}, transformation: {}, oauth: {}, mtls: {} },
   ...{ appRateLimit: {}, uid: {}, version: {}, createdAt: {}, updatedAt: {} },
+  channelsQuery: text,
+  expiry: text,
+  destination: text,
+  ca: {},
   disabled: { type: 'boolean' },
 }
 
@@ -156,10 +165,17 @@ function readFields<Fields>(
 export const noSecret =
   'it has no secret, so the customer needs a new one: see `millrace webhooks rotate-secret`'
 
+const destinationProblems: Record<string, string> = {
+  fifoEndpoint:
+    "it is a FIFO endpoint, which gets batches: once the customer takes single events, create a webhook with ordering 'stream'",
+  pollingEndpoint: 'it is a polling endpoint: give the customer an API key, with which they read the stream',
+}
+
 /** @throws INVALID_INPUT if a field has the wrong type */
 export function readSvix(entry: object): Translation {
   const [endpoint, added, others, names] = readLine<SvixEndpoint>(entry, svixFields)
   const { url = '', secret, description, metadata, channels, sensitive = [], unchecked = [] } = endpoint
+  const { channelsQuery, expiry, destination } = endpoint
   const { auth, filter, secretHeaders } = added
   const headers = { ...endpoint.headers, ...secretHeaders }
   const given = new Set(Object.keys(headers).map((name) => name.toLowerCase()))
@@ -175,11 +191,14 @@ export function readSvix(entry: object): Translation {
       paused: added.paused || endpoint.disabled,
     },
     problems: [
+      destination !== undefined &&
+        (destinationProblems[destination] ?? `it is of type ${destination}, not a webhook`),
       url === '' &&
+        destination === undefined &&
         'it is not an endpoint, because it has no url: the file needs one endpoint per line, or an array of them',
       otherKind(entry) || narrowedBy(others, entry, '"disabled": true, "eventTypes" or "filter"'),
       typesProblem(endpoint, names),
-      Boolean(channels?.length) &&
+      Boolean(channels?.length || channelsQuery) &&
         filter === undefined &&
         'it has channels: add a "filter" to its line that matches only their events, such as {"data":{"project":["a","b"]}}',
       hidden.length > 0 && `Svix hides the value of ${hidden.join(', ')}: add it to the headers in the file`,
@@ -189,6 +208,10 @@ export function readSvix(entry: object): Translation {
         auth === undefined &&
         'it uses OAuth: add "auth" with the client credentials to its line',
       isOn(endpoint.mtls) && 'it uses mTLS, and Millrace would send no certificate',
+      isOn(endpoint.ca) &&
+        'it has a certificate authority of its own: trust that with NODE_EXTRA_CA_CERTS, and remove "ca" from its line',
+      Boolean(expiry) &&
+        `it gets no events after ${expiry}, but a webhook never expires: remove the line, or remove "expiry" and delete the webhook in time`,
     ],
     warnings: [
       secret === undefined && noSecret,
