@@ -6,7 +6,7 @@ import type { MigrateFlags } from './run-migrate.ts'
 const notes = `
 It uses DATABASE_URL_UNPOOLED, or DATABASE_URL, and the schema MILLRACE_SCHEMA. Any number
 of processes can run it at once, also through a pooler. It deletes no data, except that
---yes revokes the API keys of tenants in other databases. With --role, it
+--yes ends the API keys and subscriptions that span databases. With --role, it
 also grants what \`millrace grants\` prints. Roles that have those grants already get what
 the new version needs. Stop all processes older than ${oldestProcess.version} first.`
 

@@ -168,13 +168,15 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
     await before.api('POST /streams/orders/events', { type: 'placed', tenant: 'stays', data: 1 })
     await before.stop()
 
-    for (const flag of ['--dry-run', '--yes']) {
-      const out = await migrateAt(home, flag)
+    // an upgrade that has stopped half-way
+    const upgraded = await migrateAt(home, '--dry-run')
+    await migrate(home.db, { files: files.slice(0, files.findIndex(separatesDatabases)) })
+    expect(upgraded).toContain(`keys update ${kept.id}`)
+    for (const out of [upgraded, await migrateAt(home, '--dry-run'), await migrateAt(home, '--yes')]) {
       for (const { id } of revoked) {
         expect(out).not.toContain(`keys update ${id}`)
         expect(out).toMatch(new RegExp(`${id}.* is revoked.*"eu"`))
       }
-      expect(out).toContain(`keys update ${kept.id}`)
       expect(out.match(/the source "[\w-]+"/g)).toEqual(['the source "of-away"'])
     }
     const { api } = await serve(present(), { DATABASE_URL: home.url })
@@ -186,6 +188,30 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
       'of-away',
       'of-stays',
     ])
+  })
+
+  it("end the subscriptions of keys that stay at home, and keep other agents' and customers' webhooks", async () => {
+    const { home, eu, env, command } = await install()
+    await publishIn(home, 'away')
+    await command('tenants move away --to eu')
+    const before = await serve(old, env)
+    const { id } = await before.api<{ id: string }>('POST /keys', {
+      name: 'k',
+      scopes: ['read'],
+      tenant: 'away',
+    })
+    await before.stop()
+    await select(
+      eu.db,
+      `insert into millrace.webhooks (id, owner, stream_id, tenant, url, ordering, format, signature, state, max_attempts, timeout_ms, "offset")
+        select o.*, millrace.ensure_stream('orders'), 'away', 'https://a.example', 'key', 'mcp', 'v1', 'paused', 3, 1000, 0
+          from (values ('of_key', '${id}'), ('of_user', 'user:kim'), ('plain', null)) o`,
+    )
+    for (const flag of ['--dry-run', '--yes'])
+      expect((await migrateAt(eu, flag)).match(/subscription \w+ ends/g)).toEqual([
+        'subscription of_key ends',
+      ])
+    expect(await select(eu.db, 'select id from millrace.webhooks order by 1')).toEqual(['of_user', 'plain'])
   })
 
   it('are not separated while an old worker runs', async () => {

@@ -18,6 +18,7 @@ import { olderProcessesText, separatedProcessesText } from './older-processes.ts
 import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
 import { reviewedAfter, reviewUpgrade } from './review/review.ts'
+import { reviewSeparation } from './review/separation.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
 import {
   guardSeparation,
@@ -40,7 +41,7 @@ export interface MigrateOptions {
   environment?: string | null
   /** Grant this role what it needs to run Millrace: see `grantStatements`. Default: none. */
   grantTo?: string
-  /** Confirms that a database which was one of several becomes an installation of its own, which revokes the API keys of tenants that live elsewhere. Default: false. */
+  /** Confirms that a database which was one of several becomes an installation of its own, which revokes the API keys of tenants that live elsewhere, and ends their agents' subscriptions. Default: false. */
   confirmed?: boolean
   /** Ends the call with ABORTED. A migration that the database has begun is applied completely or not at all. */
   signal?: AbortSignal | undefined
@@ -76,7 +77,7 @@ export interface Migrated {
 /**
  * Creates the tables, or updates them to this version. Any number of processes can call it at the same time, also
  * through a pooler. Each file is applied once, in its own transaction. Afterwards, there is exactly one `installation` row. It deletes no data,
- * except the API keys that `confirmed` revokes.
+ * except the API keys and subscriptions that `confirmed` ends.
  *
  * It gives way to the app's transactions, and doesn't queue up for a table behind a long one, such as a backup.
  *
@@ -190,11 +191,14 @@ async function run(
   }
   const rebuild = schemaOnly ? await rebuildSchemaOnly(connection, files, { schema, grants: held }) : null
   const reviewed = files.find(({ name }) => name > reviewedAfter)?.name
-  async function review(next: readonly string[]): Promise<void> {
-    if (options.onReview === undefined || !upgrades || !next.some((name) => name === reviewed)) return
-    for (const line of await reviewUpgrade(migrator, joined?.isHome)) options.onReview(line)
+  async function review(next: readonly MigrationFile[]): Promise<void> {
+    if (options.onReview === undefined || !upgrades) return
+    const lines = next.some(({ name }) => name === reviewed) ? await reviewUpgrade(migrator) : []
+    if (losesTenants(joined) && next.some(separatesDatabases))
+      lines.push(...(await reviewUpgrade(migrator, { 'tenants in other databases': reviewSeparation })))
+    for (const line of lines) options.onReview(line)
   }
-  if (options.dryRun === true || format === 1) await review(missing)
+  if (options.dryRun === true || format === 1) await review(pending)
   if (options.dryRun === true) return { ...result, ...revokesOf(await openFunctions(db, files)) }
   if (repairs.length > 0) await repair(migrator, found, options, held)
   async function applyStep(step: Omit<Step, 'locks'>, names: string[], recorded: number): Promise<void> {
@@ -212,7 +216,7 @@ async function run(
   else if (rebuild !== null) await applyAll('of a schema-only copy', rebuild)
   else
     for (const file of pending) {
-      await review([file.name])
+      await review([file])
       const { name, statements } = await fileStep(file, migrator, extendGrants(before, schema, [file], files))
       const guards = upgrades && separatesDatabases(file) ? guardSeparation(schema, joined, confirmed) : []
       await applyStep({ name, statements: [...guards, ...statements] }, [name], migrator.recorded + 1)

@@ -83,12 +83,17 @@ function tenantsText(tenants: readonly string[]): string {
   return `${tenants.length} ${tenants.length === 1 ? 'tenant' : 'tenants'} (${names.join(', ')}${more})`
 }
 
+/** An SQL condition: the webhook `w` is an agent's subscription whose API key is in another database. */
+export function lacksItsKey(schema: string): string {
+  return `pg_catalog.starts_with(w.owner, 'key_'::text) and not exists (select from "${schema}"."api_keys" k where k.id = w.owner)`
+}
+
 /**
  * Statements that begin that migration's transaction, and repeat the check under its locks. The migration itself locks
  * `placements`, which every move writes first in the home database.
  *
- * There, they also revoke the keys of tenants that live elsewhere, which would publish where no webhook listens. The webhooks
- * that such a key owns are in its tenant's database.
+ * There, they also revoke the keys of tenants that live elsewhere, which would publish where no webhook listens. In the other
+ * databases, they end the subscriptions of keys, which nobody could revoke any more.
  */
 export function guardSeparation(schema: string, joined: JoinedDatabase | null, confirmed: boolean): string[] {
   const check = `BEGIN
@@ -103,5 +108,7 @@ export function guardSeparation(schema: string, joined: JoinedDatabase | null, c
     ) SELECT pg_notify('${schema}.wake', 'k')::text FROM gone LIMIT 1`
   const guard = `DO ${quotedText(check)}`
   if (joined === null) return [guard]
-  return joined.isHome ? [guard, revoke] : [lock, guard]
+  return joined.isHome
+    ? [guard, revoke]
+    : [lock, guard, `DELETE FROM "${schema}"."webhooks" w WHERE ${lacksItsKey(schema)}`]
 }

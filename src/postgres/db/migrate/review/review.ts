@@ -8,7 +8,6 @@ import { reviewKeyStreams } from './key-streams.ts'
 import { reviewSecrets } from './secrets.ts'
 import { reviewAgentsOfUsers } from './agents-of-users.ts'
 import { reviewSources } from './sources.ts'
-import { reviewTenantsElsewhere } from './tenants-elsewhere.ts'
 
 /**
  * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
@@ -34,15 +33,10 @@ const reviews: Record<string, Review> = {
 /** A missing table, column or function, and a missing privilege. */
 const unreadable = new Set<unknown>(['42P01', '42703', '42883', '42501'])
 
-/**
- * The lines of all reviews. A dry run may find older tables than they read, or lack the privileges.
- *
- * @param isHome whether it is the home database of several
- */
-export async function reviewUpgrade(migrator: Migrator, isHome = false): Promise<string[]> {
-  const all = isHome ? { ...reviews, 'tenants in other databases': reviewTenantsElsewhere } : reviews
+/** The lines of these reviews. A dry run may find older tables than they read, or lack the privileges. */
+export async function reviewUpgrade(migrator: Migrator, chosen = reviews): Promise<string[]> {
   const lines: string[][] = []
-  for (const [subject, review] of Object.entries(all))
+  for (const [subject, review] of Object.entries(chosen))
     lines.push(
       await review(migrator).catch((error: unknown) => {
         if (!isMillraceError(error) || !unreadable.has(error.details.sqlState)) throw error
