@@ -32,3 +32,12 @@ export function counted(value: number, noun: string): string {
 export function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toLocaleString('en', { maximumSignificantDigits: 3 })} MB`
 }
+
+/**
+ * The first names of a list, as in `a, b and 3 more`.
+ *
+ * @param total how many there are, if the list has only the first ones
+ */
+export function firstNames(names: readonly string[], most: number, total = names.length): string {
+  return names.slice(0, most).join(', ') + (total > most ? ` and ${total - most} more` : '')
+}

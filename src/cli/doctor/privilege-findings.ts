@@ -1,3 +1,4 @@
+import { firstNames } from '../../base/errors/text.ts'
 import { dataReaders, type DataReader } from '../../postgres/db/grants/data-readers.ts'
 import { openFunctions, riskyGrants } from '../../postgres/db/grants/excess-grants.ts'
 import { readMigrationFiles } from '../../postgres/db/migrate/node-files.ts'
@@ -48,7 +49,7 @@ function exposures(readers: DataReader[]): Finding[] {
 }
 
 function some(names: string[]): string {
-  return names.slice(0, 5).join(', ') + (names.length > 5 ? ` and ${names.length - 5} more` : '')
+  return firstNames(names, 5)
 }
 
 function who(role: string | null): string {

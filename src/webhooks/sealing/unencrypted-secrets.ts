@@ -1,3 +1,4 @@
+import { firstNames } from '../../base/errors/text.ts'
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
@@ -20,6 +21,6 @@ export async function nameUnencrypted(db: Db): Promise<string | null> {
       ) o order by o.owner limit ${mostNamed}::integer`,
   )
   if (rows[0] === undefined) return null
-  const others = rows[0].count - rows.length
-  return rows.map(({ owner }) => owner).join(', ') + (others > 0 ? ` and ${others} more` : '')
+  const names = rows.map(({ owner }) => owner)
+  return firstNames(names, names.length, rows[0].count)
 }

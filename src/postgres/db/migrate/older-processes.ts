@@ -1,3 +1,4 @@
+import { firstNames } from '../../../base/errors/text.ts'
 import type { Migrator } from './apply.ts'
 
 /** The last release, whose processes are the oldest that can run on this version's schema, and its last migration. */
@@ -26,8 +27,8 @@ async function runningProcesses({ connection, schema }: Migrator): Promise<Runni
 }
 
 function namesOf(processes: readonly RunningProcess[]): string {
-  const names = processes.slice(0, 5).map(({ name, version }) => `${name} (${version})`)
-  return names.join(', ') + (processes.length > 5 ? ` and ${processes.length - 5} more` : '')
+  const names = processes.map(({ name, version }) => `${name} (${version})`)
+  return firstNames(names, 5)
 }
 
 const stopAll =

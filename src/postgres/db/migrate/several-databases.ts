@@ -1,5 +1,6 @@
 // Up to 0.9.0, an installation could spread its tenants over several databases. One migration makes each of them an installation
 // of its own. Nothing can finish a tenant's move after that.
+import { firstNames } from '../../../base/errors/text.ts'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import { quotedText } from '../sql-text.ts'
 import type { Migrator } from './apply.ts'
@@ -78,9 +79,8 @@ export function separationRefusal(joined: JoinedDatabase | null, confirmed: bool
 
 function tenantsText(tenants: readonly string[]): string {
   if (tenants.length === 0) return 'no tenants'
-  const names = tenants.slice(0, maxNamed).map((tenant) => JSON.stringify(tenant))
-  const more = tenants.length > maxNamed ? ` and ${tenants.length - maxNamed} more` : ''
-  return `${tenants.length} ${tenants.length === 1 ? 'tenant' : 'tenants'} (${names.join(', ')}${more})`
+  const names = tenants.map((tenant) => JSON.stringify(tenant))
+  return `${tenants.length} ${tenants.length === 1 ? 'tenant' : 'tenants'} (${firstNames(names, maxNamed)})`
 }
 
 /** An SQL condition: the webhook `w` is an agent's subscription whose API key is in another database. */

@@ -1,3 +1,4 @@
+import { firstNames } from '../../../base/errors/text.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Migrator } from './apply.ts'
 
@@ -29,8 +30,7 @@ export async function assertNoOldSourceTypes(
       and (${isBeforeColumn} or pg_catalog.to_jsonb(s) ->> 'type_version'::text = '1'::text) order by s.name`,
   )
   if (rows.length === 0) return
-  const names = rows.slice(0, maxNamed).map(({ name }) => String(name))
-  const more = rows.length > maxNamed ? ` and ${rows.length - maxNamed} more` : ''
+  const names = rows.map(({ name }) => String(name))
   const steps = [
     ...(isBeforeColumn ? ['Migrate and deploy with Millrace 0.9.0, which has both kinds of types.'] : []),
     "Let the jobs, consumers and webhooks of these sources select the new types too, such as message.delivered beside DELIVERED, and messages beside page. Millrace's CHANGELOG.md lists them all.",
@@ -39,7 +39,7 @@ export async function assertNoOldSourceTypes(
   ]
   throw new MillraceError(
     'CONFLICT',
-    `these sources of Twilio or Meta have typeVersion 1, whose event types are gone: ${names.join(', ')}${more}. Nothing was changed. ${steps.map((step, n) => `(${n + 1}) ${step}`).join(' ')}`,
+    `these sources of Twilio or Meta have typeVersion 1, whose event types are gone: ${firstNames(names, maxNamed)}. Nothing was changed. ${steps.map((step, n) => `(${n + 1}) ${step}`).join(' ')}`,
     { details: { schema } },
   )
 }

@@ -1,3 +1,4 @@
+import { firstNames } from '../../../../base/errors/text.ts'
 import type { Review } from './review.ts'
 
 const mostNamed = 20
@@ -8,8 +9,8 @@ export const reviewSecrets: Review = async ({ connection, schema }) => {
     const rows = await connection.query(
       `select o.owner, (pg_catalog.count(*) over ())::text as count from (${owners}) o (owner) order by o.owner limit ${mostNamed}`,
     )
-    const others = Number(rows[0]?.count ?? 0) - rows.length
-    return rows.map(({ owner }) => String(owner)).join(', ') + (others > 0 ? ` and ${others} more` : '')
+    const names = rows.map(({ owner }) => String(owner))
+    return firstNames(names, mostNamed, Number(rows[0]?.count ?? 0))
   }
   const plain = (column: string): string => `not pg_catalog.starts_with(${column}, 'v1.'::text)`
   const unencrypted = await name(
