@@ -3,6 +3,8 @@ import { jsonNodeAt } from './edits/json.ts'
 import type { Project } from './project.ts'
 
 const migrate = 'millrace migrate'
+/** The likeliest for production first. */
+const startScripts = ['start:prod', 'start:production', 'prod', 'start', 'start:staging', 'start:stage']
 
 /**
  * Makes a script of package.json migrate the deployed database first.
@@ -13,14 +15,19 @@ export function migrateInDeploy(project: Project, script: string, command?: stri
   if (!migrates(project, script)) prepend(project, script, `${migrate} --deploy`, command && ` && ${command}`)
 }
 
-/** Makes `start` migrate first. Returns a sentence on what the deploy has to run. */
+/** Makes each script that starts a deployed server migrate first. Returns a sentence on what the deploy has to run. */
 export function migrateBeforeStart(project: Project): string {
   const { name, exec } = project.manager
-  // in NestJS, `start` compiles, and is for development
-  const start = ['start:prod', 'start'].find((script) => project.manifest.scripts?.[script] !== undefined)
+  const { scripts = {} } = project.manifest
+  const known = startScripts.filter((script) => scripts[script] !== undefined)
+  // beside another, `start` may be for development, as in NestJS
+  const isForDevelopment = known.length > 1 && /\b(nest start|nodemon|watch|dev)\b/.test(scripts.start ?? '')
+  const starts = known.filter((script) => script !== 'start' || !isForDevelopment)
+  const [start] = starts
   if (start === undefined) return `Run \`${exec} ${migrate}\` with each deploy.`
   // With `prestart`, no shell stands between the server and its signals. Yarn 2 and newer don't run it.
-  if (!migrates(project, start)) prepend(project, name === 'yarn' ? start : `pre${start}`, migrate)
+  for (const script of starts)
+    if (!migrates(project, script)) prepend(project, name === 'yarn' ? script : `pre${script}`, migrate)
   return `\`${name} run ${start}\` migrates first. If your server starts in another way, run \`${exec} ${migrate}\` before.`
 }
 

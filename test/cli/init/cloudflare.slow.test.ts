@@ -70,7 +70,7 @@ describe('init for a framework on Cloudflare', () => {
     expect(parseJson(files['wrangler.jsonc']!)).toMatchObject({ main })
     expect(scriptsOf(files)).toEqual({
       preview: 'vite build && wrangler dev worker.js',
-      test: 'wrangler deploy worker.js -e test',
+      test: 'millrace migrate --deploy && wrangler deploy worker.js -e test',
       odd: 'wrangler dev a.js',
       deploy: 'millrace migrate --deploy && wrangler deploy worker.js',
     })

@@ -4,6 +4,7 @@ import { addAppFile, importLine, importPath } from '../app-file.ts'
 import { usesNeon } from '../database-client.ts'
 import { addToConfig, readConfig } from '../edits/config-file.ts'
 import { addFile, type Framework } from '../frameworks/framework.ts'
+import { migrateInDeploy } from '../migrate-script.ts'
 import type { Project } from '../project.ts'
 import { redirectsToSlash } from './next.ts'
 import { adoptStep, deployedSettings, keysStep, type Platform } from './platform.ts'
@@ -11,6 +12,7 @@ import { setUpServer } from './server.ts'
 
 interface Config {
   build?: { command?: string; functions?: string }
+  context?: Record<string, { command?: string }>
   functions?: { directory?: string }
 }
 
@@ -18,8 +20,10 @@ const file = 'netlify.toml'
 const everyMinute = "export const config = { schedule: '* * * * *' }"
 const publicStep =
   "Make the project public: a new one may be private, and the scheduled function can't pass Netlify's login.\nSee Project configuration > General > Visitor access."
-/** From the table `build` to the start of its command's text. */
-const commandStart = /^[ \t]*\[build\](?:.*\r?\n(?![ \t]*\[))+?[ \t]*command[ \t]*=[ \t]*(?:"""|'''|"|')\s*/m
+/** From a table's name to the start of its command's text. */
+const commandStart =
+  /^[ \t]*\[([^[\]\n]+)\](?:.*\r?\n(?![ \t]*\[))+?[ \t]*command[ \t]*=[ \t]*(?:"""|'''|"|')\s*/gm
+const deployWithoutBuild = /\b(netlify|ntl) deploy\b[^&|;]*--no-build/
 /** Netlify turns the server of each of these into a function. */
 const builtByNetlify: ReadonlySet<Framework['id']> = new Set([
   'next',
@@ -43,7 +47,7 @@ export function setUpNetlify(project: Project, framework: Framework): Platform {
   const cronFile = posix.join(folder, `millrace-cron${extension}`)
   if (isBuilt) addToFramework(project, framework, cronFile)
   else addFunctions(project, cronFile, extension)
-  migrateInBuild(project, config)
+  migrateInBuilds(project, config)
   return {
     name: isBuilt ? `${framework.name} on Netlify` : 'Netlify Functions',
     ...(isBuilt ? framework.local(project) : { url: 'http://localhost:8888/millrace', envFiles: ['.env'] }),
@@ -102,16 +106,26 @@ export default () => host.cron(seconds(28))
 }
 
 /** Not in the script `build`, which has to work without a database. */
-function migrateInBuild({ draft, manager, manifest }: Project, { build: { command } = {} }: Config): void {
-  if (command?.includes('millrace migrate')) return
+function migrateInBuilds(project: Project, { build, context = {} }: Config): void {
+  const { draft, manager, manifest } = project
   const migrate = `${manager.exec} millrace migrate --deploy`
-  if (command === undefined) {
+  if (build?.command === undefined) {
     if (draft.read(file).trim() === '') draft.append(file, '[build]\n')
     const value = manifest.scripts?.build ? `${migrate} && ${manager.name} run build` : migrate
-    return addToConfig(draft, file, { path: ['build', 'command'], value })
-  }
-  const found = commandStart.exec(draft.read(file))
-  if (found === null)
-    return void draft.left.push(`In ${file}, begin the build's command with:\n${migrate} &&`)
-  draft.insert(file, [{ at: found.index + found[0].length, text: migrate + (command.trim() && ' && ') }])
+    addToConfig(draft, file, { path: ['build', 'command'], value })
+  } else beginCommand(project, 'build', build.command, migrate)
+  // a context's command replaces the build's
+  for (const [name, { command }] of Object.entries(context))
+    if (command !== undefined && name !== 'dev') beginCommand(project, `context.${name}`, command, migrate)
+  for (const [name, command = ''] of Object.entries(manifest.scripts ?? {}))
+    if (deployWithoutBuild.test(command)) migrateInDeploy(project, name)
+}
+
+function beginCommand({ draft }: Project, table: string, command: string, start: string): void {
+  if (command.includes('millrace migrate')) return
+  const commands = Array.from(draft.read(file).matchAll(commandStart))
+  const found = commands.find(([, name]) => name!.replaceAll(/["']/g, '') === table)
+  if (found === undefined)
+    return void draft.left.push(`In ${file}, begin the command of ${table} with:\n${start} &&`)
+  draft.insert(file, [{ at: found.index + found[0].length, text: start + (command.trim() && ' && ') }])
 }

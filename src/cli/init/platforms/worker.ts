@@ -6,12 +6,12 @@ import { readConfig } from '../edits/config-file.ts'
 import { hasCode } from '../edits/source-code.ts'
 import type { Framework } from '../frameworks/framework.ts'
 import { packageFolder } from '../manual.ts'
-import { migrateInDeploy } from '../migrate-script.ts'
 import type { Project } from '../project.ts'
 import { cfFile, configureCf, readCf, usesCf } from './cf.ts'
 import { deployedSettings, keysStep, localUrl, type Platform } from './platform.ts'
 import { addClass, addEntry, howToWrap, wrapEntry } from './worker-entry.ts'
 import { addNuxtEntry } from './worker-nuxt.ts'
+import { migrateInWorkerScripts, type Production } from './worker-scripts.ts'
 import { addSvelteKitEntry } from './worker-sveltekit.ts'
 import { configureWrangler, hasQueue, isOnFreePlan, wranglerFiles, type WranglerConfig } from './wrangler.ts'
 
@@ -50,13 +50,15 @@ export function setUpWorker(project: Project, framework: Framework): Platform {
   }
   const argument = attach(worker, app)
   const warnings = isCf ? configureCf(project) : configureWrangler(project.draft, file, config)
-  migrateInDeploy(project, 'deploy', isCf ? 'cf deploy' : deployCommand(worker, argument))
+  const production = migrateInWorkerScripts(project, config, (env) =>
+    isCf ? 'cf deploy' : deployCommand(worker, argument, env),
+  )
   return {
     name: `${framework.id === 'node' ? '' : `${framework.name} on `}Cloudflare Workers`,
     ...localOf(worker),
     needsGateway: project.has('@neondatabase/serverless') && !developsInNode(worker),
     warnings,
-    deploySteps: deploySteps(worker, argument),
+    deploySteps: deploySteps(worker, argument, production),
     reading: usesNeon(project)
       ? [`${wholeExample}\n${packageFolder(project.draft)}/docs/start/hono-drizzle-neon.md`]
       : [],
@@ -118,12 +120,16 @@ function attach(worker: Worker, app: string): string | undefined {
   return undefined
 }
 
-function deployCommand({ project, framework }: Worker, argument: string | undefined): string {
+function deployCommand({ project, framework }: Worker, argument: string | undefined, env?: string): string {
   const { has, manager, manifest } = project
-  if (has('@opennextjs/cloudflare')) return 'opennextjs-cloudflare build && opennextjs-cloudflare deploy'
+  const flag = env === undefined ? '' : ` --env ${env}`
+  if (has('@opennextjs/cloudflare'))
+    return `opennextjs-cloudflare build${flag} && opennextjs-cloudflare deploy${flag}`
   const isBuilt = [...withOwnBuild, 'unknown'].includes(framework.id) || has('@cloudflare/vite-plugin')
   const build = isBuilt && manifest.scripts?.build !== undefined ? `${manager.name} run build && ` : ''
-  return `${build}wrangler deploy${argument === undefined ? '' : ` ${argument}`}`
+  // Vite's plugin chooses the environment when it builds
+  const variable = flag && build && has('@cloudflare/vite-plugin') ? `CLOUDFLARE_ENV=${env} ` : ''
+  return `${variable}${build}wrangler deploy${argument === undefined ? '' : ` ${argument}`}${flag}`
 }
 
 function localOf(worker: Worker): ReturnType<Framework['local']> {
@@ -143,22 +149,29 @@ function localOf(worker: Worker): ReturnType<Framework['local']> {
   }
 }
 
-function deploySteps({ project, file, config }: Worker, argument: string | undefined): string[] {
+function deploySteps(
+  { project, file, config }: Worker,
+  argument: string | undefined,
+  { scripts, flags }: Production,
+): string[] {
   const { exec, name } = project.manager
+  const deploy = `${name} run ${scripts.length === 1 ? scripts[0] : 'SCRIPT'}`
+  const which =
+    scripts.length === 1 ? '' : ` SCRIPT is the one that deploys production: ${scripts.join(' or ')}.`
   const wrangler = (command: string, names: readonly string[]): string =>
-    names.map((one) => `\n${exec} wrangler ${command} ${one}`).join('')
+    names.map((one) => `\n${exec} wrangler ${command} ${one}${flags}`).join('')
   const plan = `Millrace needs Workers Paid. To try the free plan, remove limits from ${file}, and set MILLRACE_SUBREQUESTS to 50 in its ${file === cfFile ? 'env' : 'vars'}.`
   const secrets = [...deployedSettings, 'MILLRACE_ENVIRONMENT']
   const naming = 'The last is "production". Give staging and previews other names.'
-  const upload = `${exec} wrangler versions upload ${argument}`
+  const upload = `${exec} wrangler versions upload ${argument}${flags}`
   return [
     ...(isOnFreePlan(config) ? [] : [plan]),
     keysStep,
     file === cfFile
       ? `Put ${secrets.join(', ')} into a file that git ignores. Pass it to the first deploy with --secrets-file.\n${naming}`
-      : `Set the secrets${config.env ? ', also with each --env' : ''}. ${naming}${wrangler('secret put', secrets)}`,
-    `Migrate and deploy. The first migration names the database:\nDATABASE_URL='postgres://…' MILLRACE_ENVIRONMENT=production ${name} run deploy`,
-    `If Cloudflare builds from Git, open the Worker's Settings > Build. Add DATABASE_URL and MILLRACE_ENVIRONMENT as build secrets, and set the deploy command, which doesn't migrate by default, to:\n${name} run deploy`,
+      : `Set the secrets of production's Worker${config.env ? ', and then those of each other environment' : ''}. ${naming}${wrangler('secret put', secrets)}`,
+    `Migrate and deploy.${which} The first migration names the database:\nDATABASE_URL='postgres://…' MILLRACE_ENVIRONMENT=production ${deploy}`,
+    `If Cloudflare builds from Git, open the Worker's Settings > Build. Add DATABASE_URL and MILLRACE_ENVIRONMENT as build secrets, and set the deploy command, which doesn't migrate by default, to:\n${deploy}`,
     ...(argument === undefined ? [] : [`There, also set the command for other branches to:\n${upload}`]),
     ...(hasQueue(config)
       ? [`A day after this deploy, remove MILLRACE_QUEUE and its consumer from ${file}.`]
