@@ -2,8 +2,9 @@
 import type { Extensions, PGlite } from '@electric-sql/pglite'
 import { storeClosed } from '../../postgres/db/drivers/store-closed.ts'
 import type { DrainReport } from '../../runtime/drains/report.ts'
+import { isOnCloudflare } from '../../runtime/edge/limits.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
-import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { randomHex } from '../../admin/keys/api-key.ts'
 import type { PlainStore } from '../../store.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -99,10 +100,11 @@ const budgetMs = 3_600_000
  * const { id } = await welcome.send(user)
  * await test.advance(3 * 86_400_000)
  * expect(await welcome.get(id)).toMatchObject({ state: 'succeeded' })
- * @throws INVALID_INPUT; CONFLICT if the app is started, or in another test; INVALID_SETTING without PGlite, or in Jest
- *   without `--experimental-vm-modules`
+ * @throws INVALID_INPUT; CONFLICT if the app is started, or in another test; INVALID_SETTING without PGlite, in workerd,
+ *   or in Jest without `--experimental-vm-modules`
  */
 export async function testApp(app: App<unknown>, options: TestOptions = {}): Promise<TestApp> {
+  if (isOnCloudflare()) throw needsNode()
   const runtime = runtimeOf(app)
   assertFields(options, optionFields)
   const { now = runtime.ports.clock.date() } = options
@@ -149,6 +151,13 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
     runs: (job) => readRuns(store.db, job),
     delivered: () => [...delivered],
   }
+}
+
+function needsNode(): MillraceError {
+  return new MillraceError(
+    'INVALID_SETTING',
+    "testApp needs Node, but this test runs in workerd. Run it in a Vitest project without Cloudflare's plugin: see docs/jobs/testing.md",
+  )
 }
 
 function standInOf(

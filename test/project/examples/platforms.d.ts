@@ -4,6 +4,10 @@ declare module '@neon/functions' {
   export function waitUntil(work: Promise<unknown>): void
 }
 
+declare module '@cloudflare/vitest-plugin' {
+  export function cloudflareTest(options: { wrangler: { configPath: string } }): { name: string }
+}
+
 declare const Deno: {
   cron(name: string, schedule: string, run: () => Promise<void>): Promise<void>
 }
