@@ -137,7 +137,8 @@ export interface Millrace {
   transaction<T>(work: (tx: DrizzlePg) => Promise<T>): Promise<T>
   /**
    * Commits several writes together, all or none, and returns their results in order. It works with every driver, and
-   * with neon-http it is one request. `work` returns the writes without awaiting them.
+   * with neon-http it is one request. `work` returns the writes without awaiting them. Each runs even if an earlier one
+   * changes no row, so publish beside an update in `transaction`.
    *
    * These writes need several statements: `trim`; `put`, `resume` and `runNow` of schedules; `pause`, `resume`,
    * `rotateSecret`, `recover`, `redrive`, `retry`, `retryAll` and `giveUp` of webhooks; `suspend` and `resume` of tenants.

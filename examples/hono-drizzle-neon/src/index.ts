@@ -4,11 +4,13 @@ import { Hono } from 'hono'
 import { jwt, type JwtVariables } from 'hono/jwt'
 import { durableObject, withMillrace } from 'millrace/cloudflare'
 import { app, events } from './millrace.ts'
+import { payments } from './payments.ts'
 import { orders } from './schema.ts'
 
 export const shop = new Hono<{ Bindings: Env; Variables: JwtVariables }>()
 shop.use((c, next) => jwt({ secret: c.env.JWT_SECRET, alg: 'HS256' })(c, next))
 shop.use(async (c, next) => (c.var.jwtPayload.sub ? next() : c.body(null, 401)))
+shop.route('/', payments)
 
 shop.post('/orders', async (c) => {
   const db = drizzle(c.env.DATABASE_URL)

@@ -15,7 +15,7 @@ app.consumer(
   { on: orderPlaced, reset: ({ tx }) => tx.delete(sales), timeoutMs: 60_000 },
   async ({ events: placed, tx }) => {
     for (const { data } of placed) {
-      const { tenant, total } = data as typeof orders.$inferSelect
+      const { tenant, total } = data as typeof orders.$inferInsert
       const set = { total: sql`${sales.total} + ${total}` }
       await tx
         .insert(sales)

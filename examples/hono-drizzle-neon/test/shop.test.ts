@@ -24,7 +24,7 @@ it('tells a customer of their own orders', { timeout: 120_000 }, async () => {
   onTestFinished(gateway.close)
   neonConfig.fetchEndpoint = `http://${gateway.host}:${gateway.port}/sql`
 
-  async function post(sub: string, path: string, data: object) {
+  async function post(sub: string, path: string, data = {}) {
     const headers = { authorization: `Bearer ${await sign({ sub }, 'test')}` }
     const body = JSON.stringify(data)
     return (await shop.request(path, { method: 'POST', headers, body }, env)).json()
@@ -34,9 +34,15 @@ it('tells a customer of their own orders', { timeout: 120_000 }, async () => {
   const order = await post('acme', '/orders', { id: 'o1', total: 42 })
   expect(await post('acme', '/orders', { id: 'o1', total: 42 })).toEqual(order)
   await post('globex', '/orders', { id: 'o1', total: 7 })
+  await post('acme', '/orders/o1/pay')
+  await post('acme', '/orders/o1/pay')
+  await post('globex', '/orders/o1/pay')
   await test.runUntilIdle()
 
-  expect(test.delivered()).toMatchObject([{ payload: { data: order } }])
+  expect(test.delivered()).toMatchObject([
+    { payload: { type: 'order.placed', data: order } },
+    { payload: { type: 'order.paid', data: { id: 'o1', status: 'paid' } } },
+  ])
   const runs = await test.runs(email)
   expect(runs.map(({ state }) => state)).toEqual(['succeeded', 'succeeded'])
   expect(await db.select().from(sales)).toContainEqual({

@@ -14,11 +14,18 @@ export const publishCall: string =
   "events.publish({ type: 'order.placed', tenant: 'acme', key: '1', data: { id: 1 } }"
 
 const neon = '@neondatabase/serverless'
-const inBatch = [
+/** A batch can't look at a result, so beside an update it would publish even if no row has changed. */
+const overHttp = [
   'await db.batch([',
   '  db.insert(orders).values(order),',
   `  ${publishCall}, { tx: db }),`,
   '])',
+  '// Not in a batch if the write may change no row, as with an update. Publish only if it did:',
+  'await app.store.transaction(async (tx) => {',
+  "  const isOpen = and(eq(orders.id, order.id), eq(orders.status, 'open'))",
+  "  const [paid] = await tx.update(orders).set({ status: 'paid' }).where(isOpen).returning()",
+  "  if (paid) await events.publish({ type: 'order.paid', tenant: 'acme', key: '1', data: paid }, { tx })",
+  '})',
 ]
 const onClient = [
   "await client.query('begin')",
@@ -63,7 +70,7 @@ export function findClient(project: Project): Client | undefined {
       uses('drizzle-orm/neon-http') ||
       (drivers[0] === neon &&
         !['neon-serverless', 'node-postgres', 'postgres-js'].some((one) => uses(`drizzle-orm/${one}`)))
-    return { name: 'Drizzle', sample: isHttp ? inBatch : inside('db.transaction') }
+    return { name: 'Drizzle', sample: isHttp ? overHttp : inside('db.transaction') }
   }
   const driver = imported ?? drivers[0]
   if (driver === 'postgres') return { name: 'postgres.js', sample: inside('sql.begin') }

@@ -71,6 +71,7 @@ describe('millrace init', () => {
     [['sequelize', 'pg'], 'Sequelize', '{ tx: asTx(tx) }'],
     [['drizzle-orm', 'postgres'], 'postgres.js', 'sql.begin(', "import postgres from 'postgres'"],
     [['drizzle-orm', neon], 'Drizzle', 'db.batch('],
+    [['drizzle-orm', neon], 'Drizzle', 'if (paid) await events.publish('],
     [['drizzle-orm', neon, 'pg'], 'Drizzle', 'db.batch(', "import { drizzle } from 'drizzle-orm/neon-http'"],
     [
       ['drizzle-orm', neon],

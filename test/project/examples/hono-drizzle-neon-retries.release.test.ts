@@ -1,49 +1,15 @@
 // The example's Worker in workerd, on Postgres over Neon's protocol.
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
-import { sign } from 'hono/jwt'
-import pg from 'pg'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { createClient } from '../../../src/client/client.ts'
 import { rootKey, useApps } from '../../app/support/apps.ts'
-import { root } from '../docs/support/code-blocks.ts'
-import { startWorkerd, withObjects } from '../../runtime/workerd/support/workerd.ts'
-import { overNeon } from '../../support/database-routes.ts'
-import { withKey } from '../../support/encryption.ts'
+import { startTutorial } from './support/tutorial.ts'
 
-const folder = 'examples/hono-drizzle-neon'
 const apps = useApps()
 
-async function tablesOfExample(): Promise<string> {
-  const kit = ['node_modules/drizzle-kit/bin.cjs', 'export', '--dialect=postgresql']
-  const command = [...kit, `--schema=${folder}/src/schema.ts`]
-  return (await promisify(execFile)(process.execPath, command, { cwd: root })).stdout
-}
-
 it('C1: the shop counts an order once, if it comes twice at once, and again when Millrace has forgotten it', async () => {
-  const db = new pg.Client(apps.url())
-  await db.connect()
-  onTestFinished(() => db.end())
-  const rowsOf = async (text: string): Promise<unknown[][]> =>
-    (await db.query({ text, rowMode: 'array' })).rows
-  // as on Neon; the tests' databases have none
-  await db.query(`alter database ${db.database} set search_path to public; set search_path to public`)
-  await db.query(await tablesOfExample())
-  const secrets = { JWT_SECRET: 'test', MILLRACE_ROOT_KEY: rootKey, ...withKey }
-  const bindings = { ...secrets, ...(await overNeon(apps.url())) }
-  const entry = `${folder}/src/index.ts`
-  const worker = await startWorkerd({ entry, name: 'shop', bindings, options: withObjects })
-  onTestFinished(() => worker.close())
-  const api = createClient({ url: `${(await worker.miniflare.ready).origin}/millrace`, key: rootKey })
-
-  async function post(sub: string, order: object): Promise<[number, unknown]> {
-    const headers = { authorization: `Bearer ${await sign({ sub }, 'test')}` }
-    const body = JSON.stringify(order)
-    const answer = await worker.fetch(
-      new Request('http://shop.test/orders', { method: 'POST', headers, body }),
-    )
-    return [answer.status, answer.status === 500 ? await answer.text() : await answer.json()]
-  }
+  const { origin, rowsOf, post: postTo, twiceAtOnce } = await startTutorial(apps.url())
+  const api = createClient({ url: `${origin}/millrace`, key: rootKey })
+  const post = (sub: string, order: object): Promise<unknown> => postTo(sub, '/orders', order)
   const expectSales = (rows: unknown[][]): Promise<void> =>
     expect.poll(() => rowsOf('select tenant, total::int from sales order by 1')).toEqual(rows)
   const published = (): Promise<unknown[][]> =>
@@ -51,16 +17,7 @@ it('C1: the shop counts an order once, if it comes twice at once, and again when
   const order = { id: 'o1', total: 42 }
   const created = [201, { ...order, tenant: 'acme' }]
 
-  await db.query('begin; lock table orders')
-  const both = Promise.all([post('acme', order), post('acme', order)])
-  await expect
-    .poll(() =>
-      rowsOf(`select count(*)::int from pg_locks where relation = 'orders'::regclass and not granted
-        and database = (select oid from pg_database where datname = current_database())`),
-    )
-    .toEqual([[2]])
-  await db.query('commit')
-  expect(await both).toEqual([created, created])
+  expect(await twiceAtOnce(() => post('acme', order))).toEqual([created, created])
   expect(await published()).toEqual([['acme']])
   await expectSales([['acme', 42]])
   await expect
@@ -68,7 +25,7 @@ it('C1: the shop counts an order once, if it comes twice at once, and again when
     .toMatchObject([{ state: 'succeeded' }])
 
   // what time removes
-  await db.query('delete from millrace.publish_keys; delete from millrace.events')
+  await rowsOf('delete from millrace.publish_keys; delete from millrace.events')
   expect(await post('acme', order)).toEqual(created)
   expect(await post('acme', { ...order, total: 43 })).toEqual([409, { message: 'This id is taken' }])
   expect(await post('acme', { id: 'o2', total: null })).toEqual([500, expect.anything()])

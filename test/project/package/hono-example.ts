@@ -62,7 +62,7 @@ export function describeHonoExample(project: (folder?: string) => string): void 
       const dev = `${block('wrangler dev')} --ip 127.0.0.1 --port ${port} --inspector-port ${inspector}`
       await startProgram(cwd, shell(dev), {}, 'Ready on')
       const receiver = await endpoint()
-      const requests = block('post /orders')
+      const requests = block('post /orders ')
         .replace('localhost:8787', `127.0.0.1:${port}`)
         .replace('http://localhost:9000', receiver.url)
       const answers = await runProgram(cwd, shell(requests))
@@ -70,6 +70,13 @@ export function describeHonoExample(project: (folder?: string) => string): void 
       const settings = parse(readFileSync(join(cwd, '.dev.vars')))
       const site = { origin: `http://127.0.0.1:${port}`, settings, receiver, webhook }
       expect(await whoDelivered(site, order)).toBe('drain')
+
+      const definitions = requests.slice(0, requests.indexOf('post /webhooks'))
+      const paid = await runProgram(cwd, shell(definitions + block('/pay')))
+      expect(paid).toMatch(/"status":"paid".*No open order/)
+      await expect
+        .poll(() => receiver.requests.filter(({ body }) => body.includes('order.paid')))
+        .toHaveLength(1)
 
       expect(await runProgram(cwd, shell(block('vitest run')))).toMatch(/Tests +1 passed/)
     })

@@ -28,7 +28,9 @@ export class OrdersService {
   private async confirm(id: string, email: string): Promise<void> {
     await this.mail.send(email, `Thank you for order ${id}`)
     await this.prisma.db.transaction(async (tx) => {
-      await tx.orm.public.Order.where({ id }).updateFirst({ confirmed: true })
+      // A job can run twice, so only the run that changes the row publishes.
+      const open = tx.orm.public.Order.where({ id, confirmed: false })
+      if ((await open.updateAndCount({ confirmed: true })) === 0) return
       await events.publish(
         { type: 'order.confirmed', key: id, data: { id, email } },
         { tx },
