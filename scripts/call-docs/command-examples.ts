@@ -4,7 +4,7 @@ export const commandExamples: Record<string, string[]> = {
     `publish orders '{"id":"o_1"}' --type order.placed`,
     'publish orders --ndjson events.ndjson',
     "tail orders --from start --types 'order.*'",
-    'retention orders --days 30 --keep-unread',
+    'retention orders --days 30',
     'erase orders 5731 5732',
   ],
   Webhooks: [

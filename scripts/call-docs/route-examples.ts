@@ -59,7 +59,7 @@ export const sections: Section[] = [
       'GET /v1/streams/:stream/search': { query: 'tenant=acme' },
       'GET /v1/streams': {},
       'GET /v1/streams/:stream': {},
-      'PATCH /v1/streams/:stream': { body: { retention: { ageMs: 2_592_000_000, keepUnread: true } } },
+      'PATCH /v1/streams/:stream': { body: { retention: { ageMs: 2_592_000_000 } } },
       'DELETE /v1/streams/:stream/events': { query: 'through=42' },
       'POST /v1/streams/:stream/erase': { body: { offsets: [17, 18] } },
     },

@@ -11,13 +11,16 @@ DECLARE
   v_field text;
   v_now jsonb;
   v_new jsonb;
+  v_keeps_more boolean;
 BEGIN
   SELECT s.retention_owners INTO v_owners FROM "millrace"."streams" s WHERE s.id = p_stream_id FOR NO KEY UPDATE;
   v_values := "millrace"."retention_of"(p_stream_id);
   FOR v_field, v_now IN SELECT * FROM jsonb_each(v_values) LOOP
     CONTINUE WHEN (p_declared ? v_field OR p_before ? v_field) IS NOT TRUE;
-    v_new := coalesce(p_declared -> v_field, CASE v_field WHEN 'keepUnread' THEN 'false' ELSE 'null' END::jsonb);
-    IF coalesce(v_now <> p_before -> v_field, v_owners ->> v_field = 'operator') AND v_new <> 'null' AND (v_now = 'null' OR v_now > v_new) THEN
+    v_new := coalesce(p_declared -> v_field, 'null');
+    v_keeps_more := CASE WHEN v_field = 'keepUnread' THEN v_now <> v_new AND (v_now = 'true' OR v_new = 'false')
+      ELSE v_new <> 'null' AND (v_now = 'null' OR v_now > v_new) END;
+    IF coalesce(v_now <> p_before -> v_field, v_owners ->> v_field = 'operator') AND v_keeps_more THEN
       v_owners := coalesce(v_owners, '{}') || jsonb_build_object(v_field, 'operator');
     ELSE
       v_owners := coalesce(v_owners, '{}') || jsonb_build_object(v_field, 'code');
@@ -26,7 +29,7 @@ BEGIN
   END LOOP;
   UPDATE "millrace"."streams" s
     SET retain_age_ms = (v_values ->> 'ageMs')::bigint, retain_count = (v_values ->> 'count')::bigint,
-        keep_unread = (v_values ->> 'keepUnread')::boolean, retention_owners = v_owners
+        keep_unread = v_values -> 'keepUnread' = 'true', drops_unread = v_values -> 'keepUnread' = 'false', retention_owners = v_owners
     WHERE s.id = p_stream_id;
 END
 $$;

@@ -9,9 +9,7 @@ PLANNER (index_walk) AS $$
 DECLARE
   v_last CONSTANT bigint := p_offsets[cardinality(p_offsets)];
   v_now CONSTANT timestamptz := clock_timestamp();
-  -- append lets only such roles publish alerts, and a role may have been granted no more than trims
-  v_may_alert CONSTANT boolean := has_table_privilege(
-    coalesce(nullif(current_setting('role'), 'none'), session_user), '"millrace"."webhooks"', 'UPDATE');
+  v_may_alert CONSTANT boolean := "millrace"."may_alert"();
   v_agents CONSTANT boolean := (SELECT s.agents FROM "millrace"."streams" s WHERE s.id = p_stream_id);
   -- Retention locks rows of `reader_states` in no one order. So a trim keeps it out before it locks a row that both may need.
   v_retention CONSTANT bigint := (SELECT "millrace"."key_lock"(0, E'\nretention ' || s.name) FROM "millrace"."streams" s WHERE s.id = p_stream_id);

@@ -37,15 +37,17 @@ BEGIN
   END IF;
   v_due := int8multirange(int8range(p_after + 1, p_through + 1)) - v_checked;
   IF NOT isempty(v_due) THEN
-    v_range := (SELECT r FROM unnest(v_due) AS r LIMIT 1);
+    v_range := range_merge(v_due);
     SELECT count(*), max(e."offset") AS last, avg(e.bytes)::bigint AS bytes,
         array_agg(e."offset") AS offsets, array_agg(e.tenant) AS tenants
       INTO v_page
       FROM (
-        SELECT e."offset", e.tenant, 100 + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0) AS bytes
-          FROM "millrace"."events" e
-          WHERE e.stream_id = v_stream.id AND e."offset" >= greatest(lower(v_range), v_stream.starts_after + 1) AND e."offset" < upper(v_range)
-          ORDER BY e."offset" LIMIT p_limit) e;
+        SELECT e.* FROM unnest(v_due) AS r CROSS JOIN LATERAL (
+          SELECT e."offset", e.tenant, 100 + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0) AS bytes
+            FROM "millrace"."events" e
+            WHERE e.stream_id = v_stream.id AND e."offset" >= greatest(lower(r), v_stream.starts_after + 1) AND e."offset" < upper(r)
+            ORDER BY e."offset" LIMIT p_limit) e
+          LIMIT p_limit) e;
     IF v_page.count = p_limit THEN
       v_range := int8range(lower(v_range), v_page.last + 1);
     END IF;

@@ -1,6 +1,4 @@
--- On what terms retention waits for a reader (U2); null: it doesn't, or the reader is gone. With `keepUnread`, it waits for all but the
--- consumers of tenants, so that customers can't fill the operator's disk. It always waits for jobs (J3), for the consumers that
--- Millrace runs, and for webhooks whose format is missing (W11).
+-- On what terms retention waits for a reader (U2); null: it doesn't (see hold_kind), or the reader is gone.
 --
 -- While o_terms and o_place stay the same, so do the events that it holds. If only o_place changes, those after o_reach do.
 CREATE OR REPLACE FUNCTION "millrace"."hold_of"(
@@ -30,12 +28,6 @@ BEGIN
       SELECT count(*), max(a."offset") AS last FROM (
         SELECT a."offset" FROM "millrace"."deliveries" a WHERE p_kind = 'webhook' AND a.webhook_id = p_name AND a."offset" > r.o_offset
           ORDER BY a."offset" LIMIT 1000) a) a
-    WHERE s.id = p_stream_id AND CASE
-      WHEN p_kind = 'job' THEN true
-      WHEN p_kind = 'consumer' THEN p_tenant = '' AND (s.keep_unread OR EXISTS (SELECT FROM "millrace"."managed_consumer"(p_stream_id, p_name)))
-      ELSE s.keep_unread OR (
-        SELECT NOT "millrace"."is_stopped"(w) AND (
-            SELECT f.o_is_kept FROM "millrace"."formats_in_use"() f WHERE f.o_stream_id = p_stream_id AND f.o_name = w.format)
-          FROM "millrace"."webhooks" w WHERE w.id = p_name) END;
+    WHERE s.id = p_stream_id AND "millrace"."hold_kind"(p_stream_id, p_kind, p_tenant, p_name) IS NOT NULL;
 END
 $$;

@@ -20,7 +20,7 @@ DECLARE
     SELECT FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id ORDER BY w.stream_id, w.id OFFSET 1000));
   v_streams CONSTANT jsonb := (
     SELECT jsonb_object_agg(s.id, jsonb_build_object('allowedMs', least(s.retain_age_ms / 2, 2 * 86400000),
-        'deletes', NOT s.keep_unread AND coalesce(s.retain_age_ms, s.retain_count) IS NOT NULL))
+        'deletes', NOT s.keep_unread AND coalesce(s.retain_age_ms, s.retain_count) IS NOT NULL, 'drops', s.drops_unread))
       FROM "millrace"."streams" s WHERE s.id BETWEEN v_low AND v_high);
   v_stalled integer := 0;
   v_recent integer := 0;
@@ -28,12 +28,13 @@ DECLARE
 BEGIN
   FOR v_reader IN
     SELECT r.*, s.allowed, r.updated_at + s.allowed > now() AS is_recent FROM (
-        (SELECT o.stream_id, 'consumer'::text AS kind, o.tenant, o.consumer AS name, o."offset", o.updated_at, false AS has_retry
+        (SELECT o.stream_id, 'consumer'::text AS kind, o.tenant, o.consumer AS name, o."offset", o.updated_at, false AS has_retry,
+            false AS is_disabled
           FROM "millrace"."streams" s CROSS JOIN LATERAL (
             SELECT * FROM "millrace"."offsets" o WHERE o.stream_id = s.id AND o.tenant = '' ORDER BY o.consumer) o
           WHERE s.id BETWEEN v_low AND v_high LIMIT p_scan / 10)
         UNION ALL
-        SELECT w.stream_id, 'webhook', coalesce(w.tenant, ''), w.id, w."offset", w.updated_at, w.due_at IS NOT NULL FROM (
+        SELECT w.stream_id, 'webhook', coalesce(w.tenant, ''), w.id, w."offset", w.updated_at, w.due_at IS NOT NULL, w.state = 'disabled' FROM (
             SELECT * FROM "millrace"."webhooks" w WHERE v_reads_all
             UNION ALL
             (SELECT * FROM "millrace"."webhooks" w WHERE NOT v_reads_all AND NOT p_unreported AND w.stream_id = p_stream_id ORDER BY w.stream_id, w.id)
@@ -44,7 +45,7 @@ BEGIN
           WHERE "millrace"."is_stopped"(w) AND w.stream_id BETWEEN v_low AND v_high) r
       CROSS JOIN LATERAL (
         SELECT (v_streams -> r.stream_id::text -> 'allowedMs')::double precision * interval '1 millisecond' AS allowed,
-          (v_streams -> r.stream_id::text -> 'deletes')::boolean AS deletes) s
+          (v_streams -> r.stream_id::text -> 'deletes')::boolean AND (r.is_disabled OR (v_streams -> r.stream_id::text -> 'drops')::boolean) AS deletes) s
       WHERE CASE WHEN p_unreported THEN r."offset" IS DISTINCT FROM (
           SELECT n.stall_reported_offset FROM "millrace"."reader_states" n
             WHERE (n.stream_id, n.kind, n.tenant, n.name) = (r.stream_id, r.kind, r.tenant, r.name))

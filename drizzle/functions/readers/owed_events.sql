@@ -4,7 +4,7 @@
 -- A reader is plain if its offset alone says which of these events it is done with. Plain readers with the same tenant and types share one
 -- search, so those that have stopped cost little. The others go by unread_events.
 --
--- @param p_holders it may leave out those for which retention doesn't wait: see hold_of
+-- @param p_holders it may leave out those for which retention doesn't wait: see hold_kind
 CREATE OR REPLACE FUNCTION "millrace"."owed_events"(p_stream_id integer, p_offsets bigint[], p_tenants text[], p_holders boolean)
 RETURNS TABLE (o_kind text, o_tenant text, o_name text, o_offsets bigint[], o_offset bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
@@ -12,7 +12,7 @@ PLANNER (index_walk) AS $$
 DECLARE
   v_first CONSTANT bigint := p_offsets[1];
   v_last CONSTANT bigint := p_offsets[cardinality(p_offsets)];
-  v_all CONSTANT boolean := NOT p_holders OR (SELECT s.keep_unread FROM "millrace"."streams" s WHERE s.id = p_stream_id);
+  v_all CONSTANT boolean := NOT p_holders OR (SELECT s.keep_unread OR NOT s.drops_unread FROM "millrace"."streams" s WHERE s.id = p_stream_id);
   -- those that managed_consumer may know
   v_managed CONSTANT text[] := ARRAY(
     SELECT t.consumer FROM "millrace"."job_triggers" t

@@ -32,7 +32,7 @@ export async function disk(db: Db): Promise<Finding[]> {
     ...unlimited.map((stream): Finding => ({
       level: 'note',
       topic,
-      text: `stream ${stream.name} keeps its events forever: about ${megabytes(stream.bytes)}, and ${megabytes(stream.bytesPerDay)} more each day. ${stream.hasReset ? "A consumer's rebuild needs them all" : `To delete old ones, run \`millrace retention --days 30 --keep-unread ${stream.name}\``}`,
+      text: `stream ${stream.name} keeps its events forever: about ${megabytes(stream.bytes)}, and ${megabytes(stream.bytesPerDay)} more each day. ${stream.hasReset ? "A consumer's rebuild needs them all" : `To delete old ones, run \`millrace retention --days 30 ${stream.name}\``}`,
     })),
   ]
 }

@@ -25,13 +25,13 @@ export type JobAlerts = {
     /** Since when work is due, and none has started. */
     since: string
   }
-  /** A reader is stalled, or has missed events. Each is reported once until the reader moves. */
+  /** A reader is stalled, has missed events, or holds expired events that it may begin to miss in a week (U4). */
   'reader.behind': {
     stream: string
     kind: 'webhook' | 'consumer' | 'job'
     /** The name of the consumer or the job, or the webhook's id. */
     reader: string
-    problem: 'stalled' | 'missed'
+    problem: 'stalled' | 'missed' | 'holds'
     /** How many events it has missed so far. */
     missed: number
     /** The event that blocks a consumer of `app.consumer` (C3); otherwise null. */

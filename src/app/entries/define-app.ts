@@ -85,7 +85,7 @@ export interface App<Env = Variables> {
    *   runs that have their first start in any period. Both count all processes. Default: no limit.
    * @param options.keyOrder With `false`, a run that waits for a delay, a retry or a step lets the next run with its
    *   ordering key go first. Default: `true`.
-   * @param options.retainFinishedMs How long finished runs and their results are kept. Default: 7 days.
+   * @param options.retainFinishedMs How long finished runs and their results are kept. Default: 7 days, and 30 for failed runs.
    * @param options.priority Runs with a lower number start first: -32,768 to 32,767, default 0.
    * @param options.maxAttempts How many attempts a run gets before it fails for good: 1 to 1000, default 25. With the
    *   default `backoff`, 25 attempts take about a day.

@@ -26,7 +26,7 @@ export const rebuildBody = body({ 'force?': boolean })
 export const eraseBody = body({ offsets: list(integer) })
 
 export const retentionBody = body({
-  retention: body({ 'ageMs?': orNull(integer), 'count?': orNull(integer), 'keepUnread?': boolean }),
+  retention: body({ 'ageMs?': orNull(integer), 'count?': orNull(integer), 'keepUnread?': orNull(boolean) }),
 })
 
 export const resumeBody = body({ 'skipWaiting?': boolean })

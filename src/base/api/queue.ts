@@ -45,7 +45,7 @@ export interface StartLimit {
 export interface QueueSettings {
   /**
    * How long finished messages are kept, in milliseconds. With null, the default, a queue deletes them at once, and a
-   * job keeps its runs for 7 days.
+   * job keeps its runs for 7 days, and failed ones for 30.
    */
   retainFinishedMs: number | null
   /** While this is true, no messages are handed out or sent. Those that are being processed continue. */

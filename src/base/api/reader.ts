@@ -97,7 +97,7 @@ export interface ReaderProblem {
    * - `missed`: within the last week, events were deleted before it had read them.
    * - `stalled`: it has left events unread for two days, or for half of the retention if that is less. Or Millrace runs
    *   it, and it fails.
-   * - `waits`: a webhook that is paused, disabled or suspended has unread events, which retention will delete.
+   * - `waits`: a stopped webhook has unread events, for which retention won't wait.
    */
   problem: 'holds' | 'incomplete' | 'missed' | 'stalled' | 'waits'
   /** What has happened, for people to read. It continues a sentence that begins with the reader. */

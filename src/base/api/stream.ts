@@ -5,10 +5,11 @@ export interface Retention {
   /** Only this many of the newest events are kept, or all with null. Default: no limit. */
   count: number | null
   /**
-   * Keeps an expired event until every webhook and reader has handled it (U2). Jobs and the consumers of `app.consumer`
-   * keep their unread events anyway. Default: `false`.
+   * Whether an expired event waits for the webhooks and consumers that haven't read it (U2). With null, it waits up to 90 days,
+   * but not for a disabled webhook. With `true`, it waits for all, without an end. `false` makes the limit a deadline. Jobs and the
+   * consumers of `app.consumer` always keep their unread events. Default: null.
    */
-  keepUnread: boolean
+  keepUnread: boolean | null
 }
 
 /** A stream in the list. */

@@ -104,7 +104,7 @@ function appCode(project: Project, isRequired: boolean, envImport?: string): str
 
 ${declare} app = defineApp(${options && `{ ${options} }`})
 
-// Events for your customers' webhooks and for your jobs, kept for 30 days. To publish one:
+// Events for your customers' webhooks and for your jobs, kept for 30 days, or longer while unread. To publish one:
 ${example.map((line) => `//   ${line}`).join('\n')}
 ${declare} events = app.stream('events', { retention: { ageMs: days(30) } })
 

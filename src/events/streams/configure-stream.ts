@@ -7,6 +7,7 @@ import { assertSharedName, isOwnStream } from '../../base/names/names.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { retentionWarning } from './consumer-warnings.ts'
 import type { Retention } from './stream-info.ts'
+import { keepUnreadOf } from './unread.ts'
 
 /** One second. With less, readers couldn't keep up with the deletion. */
 const minAgeMs = 1_000
@@ -30,21 +31,23 @@ export async function configureStream(
   if (!isOwnStream(stream)) assertSharedName('stream', stream)
   assertRetention(change)
   const on = executorFor(db, options)
-  const { ageMs = null, count = null, keepUnread = false } = change
+  const { ageMs = null, count = null, keepUnread = null } = change
   const keep = (name: keyof Retention) => sql`${change[name] === undefined}::boolean`
   const given = Object.entries(change).filter(([, value]) => value !== undefined)
   const owners = JSON.stringify(Object.fromEntries(given.map(([field]) => [field, 'operator'])))
   const [row] = await runQuery<{ retention: string; consumers: string }>(
     on,
     sql`with configured as (
-      insert into ${on.tables.streams} as s (name, retain_age_ms, retain_count, keep_unread, retention_owners)
-      values (${stream}::text, ${ageMs}::bigint, ${count}::bigint, ${keepUnread}::boolean, ${owners}::text::jsonb)
+      insert into ${on.tables.streams} as s (name, retain_age_ms, retain_count, keep_unread, drops_unread, retention_owners)
+      values (${stream}::text, ${ageMs}::bigint, ${count}::bigint, ${keepUnread === true}::boolean,
+        ${keepUnread === false}::boolean, ${owners}::text::jsonb)
       on conflict (name) do update set
         retain_age_ms = case when ${keep('ageMs')} then s.retain_age_ms else excluded.retain_age_ms end,
         retain_count = case when ${keep('count')} then s.retain_count else excluded.retain_count end,
         keep_unread = case when ${keep('keepUnread')} then s.keep_unread else excluded.keep_unread end,
+        drops_unread = case when ${keep('keepUnread')} then s.drops_unread else excluded.drops_unread end,
         retention_owners = coalesce(s.retention_owners || excluded.retention_owners, nullif(excluded.retention_owners, '{}'))
-      returning s.id, s.retain_age_ms, s.retain_count, s.keep_unread
+      returning s.id, s.retain_age_ms, s.retain_count, ${keepUnreadOf} as keep_unread
     )
     select json_build_object(
         'ageMs', c.retain_age_ms, 'count', c.retain_count, 'keepUnread', c.keep_unread)::text as retention,
@@ -70,8 +73,8 @@ export function assertRetention(change: Partial<Retention>): void {
   for (const name of Object.keys(change)) {
     if (!known.has(name)) throw invalidInput(`retention.${name}`, 'is not a known field')
   }
-  if (change.keepUnread !== undefined && typeof change.keepUnread !== 'boolean') {
-    throw invalidInput('retention.keepUnread', 'must be true or false')
+  if (typeof (change.keepUnread ?? false) !== 'boolean') {
+    throw invalidInput('retention.keepUnread', 'must be true, false, or null for the default')
   }
   assertRange('retention.ageMs', change.ageMs, minAgeMs, maxAgeMs)
   assertRange('retention.count', change.count, 0, Number.MAX_SAFE_INTEGER)

@@ -4,7 +4,7 @@ import { counted, megabytes } from '../../base/errors/text.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
-import { expiryOf, readerOfRow } from './unread.ts'
+import { expiryOf, holdKind, keepUnreadOf, readerOfRow } from './unread.ts'
 
 /** How many readers are named for each problem. */
 export const maxNamed = 10
@@ -19,7 +19,9 @@ export interface FoundProblem extends Omit<ReaderProblem, 'summary' | 'advice'> 
   at: string | null
   /** See `expiryOf`. */
   expiresAt: string | null
-  keepUnread: boolean
+  keepUnread: boolean | null
+  /** Retention waits for it. */
+  isHolder: boolean
   count: number | null
   /** Of a consumer that Millrace runs. */
   failure: ConsumerFailure | null
@@ -49,15 +51,16 @@ export function problemsJson(on: Executor, streamId: SQL | null, scan = 10_000):
     where ${streamId === null ? sql`true` : sql`t.id = ${streamId}`} order by ${order} desc limit ${maxChecked}::integer)`
   const ofStream = streamId === null ? sql`true` : sql`t.stream_id = ${streamId}`
   const isOperators = sql`(r.kind <> 'consumer' or r.tenant = '')`
+  const foundReader = sql`f.stream_id, f.kind, f.tenant, f.name`
   return sql`(with holding as materialized (
-      select r.* from ${newest(sql`r.holds_from is not null`, sql`r.held_bytes`)} r
-      where r.hold_terms = (${qualified(on, 'hold_of')}(${readerOfRow})).o_terms
-        and (${qualified(on, 'unread_events')}(${readerOfRow}, 1::bigint, r.holds_from - 1, r.holds_through)).o_since is not null
+      select r.*, u.o_since from ${newest(sql`r.holds_from is not null`, sql`r.held_bytes`)} r
+      cross join lateral ${qualified(on, 'unread_events')}(${readerOfRow}, 1::bigint, r.holds_from - 1, r.holds_through) u
+      where r.hold_terms = (${qualified(on, 'hold_of')}(${readerOfRow})).o_terms and u.o_since is not null
     ), failing as materialized (
       select t.stream_id, 'consumer'::text as kind, ''::text as tenant, t.consumer as name, t.failure, t.queue_id from ${jobTriggers} t
       where t.failure is not null and ${ofStream}
     ), found (stream_id, kind, tenant, name, problem, events, bytes, at, rank) as (
-      select ${readerOfRow}, 'holds'::text, r.held_events, r.held_bytes, null::timestamptz, -r.held_bytes::numeric from holding r
+      select ${readerOfRow}, 'holds'::text, r.held_events, r.held_bytes, r.o_since, -r.held_bytes::numeric from holding r
       union all
       select ${readerOfRow}, 'missed', r.missed, null, r.missed_at, -extract(epoch from r.missed_at)
         from ${newest(sql`r.missed_at > now() - interval '168 hours' and ${isOperators}`, sql`r.missed_at`)} r
@@ -74,17 +77,19 @@ export function problemsJson(on: Executor, streamId: SQL | null, scan = 10_000):
         from ${qualified(on, 'idle_readers')}(${streamId ?? sql`null`}::integer, ${scan}::integer, false)
           as r (stream_id, kind, tenant, name, "offset", since, stalled_at)
         where (${readerOfRow}) not in (select ${readerOfRow} from holding r union all select ${readerOfRow} from failing r) and (r.stalled_at <= now() or r.kind = 'webhook' and (
-          select not t.keep_unread and coalesce(t.retain_age_ms, t.retain_count) is not null from ${streams} t where t.id = r.stream_id))
+          select coalesce(t.retain_age_ms, t.retain_count) is not null from ${streams} t where t.id = r.stream_id)
+          and ${holdKind(on, readerOfRow)} is null)
     )
     select coalesce(json_agg(json_build_object('stream', s.name, 'kind', f.kind, 'name', f.name, 'tenant', nullif(f.tenant, ''),
       'isManaged', case when f.kind = 'consumer' and f.tenant = '' then
         exists (select from ${qualified(on, 'managed_consumer')}(f.stream_id, f.name)) else false end,
       'problem', f.problem, 'events', f.events, 'bytes', f.bytes, 'at', ${isoText(sql`f.at`)},
-      'expiresAt', ${isoText(expiryOf(sql`f.at`))}, 'keepUnread', s.keep_unread, 'count', s.retain_count,
+      'expiresAt', ${isoText(expiryOf(on, foundReader, sql`f.at`))}, 'keepUnread', ${keepUnreadOf},
+      'isHolder', ${holdKind(on, foundReader)} is not null, 'count', s.retain_count,
       'failure', r.failure, 'nextAttemptAt', case when r.failure is not null then
         ${isoText(sql`${qualified(on, 'consumer_due_at')}(r.queue_id)`)} end) order by f.problem, f.place), '[]')
     from (select f.*, row_number() over (partition by f.problem order by f.rank, f.name) as place from found f) f
-    left join failing r on f.problem = 'stalled' and (${readerOfRow}) = (f.stream_id, f.kind, f.tenant, f.name)
+    left join failing r on f.problem = 'stalled' and (${readerOfRow}) = (${foundReader})
     join ${streams} s on s.id = f.stream_id where f.place <= ${maxNamed}::integer)`
 }
 
@@ -109,7 +114,7 @@ function summaryOf({
   bytes,
   at,
   expiresAt,
-  keepUnread,
+  isHolder,
   count,
   failure,
 }: FoundProblem): string {
@@ -118,14 +123,14 @@ function summaryOf({
   if (problem === 'incomplete')
     return `has been incomplete since ${minuteOf(at!)}: events were deleted before it could read them`
   const amount = counted(events ?? 0, 'event')
-  if (problem === 'holds')
-    return `holds about ${amount} (${megabytes(bytes ?? 0)}) past the stream's retention`
   if (problem === 'missed') return `has missed ${amount}, most recently on ${minuteOf(at!)}`
   const ends = [
     ...(expiresAt === null ? [] : [`on ${minuteOf(expiresAt)}`]),
-    ...(keepUnread || count === null ? [] : [`once the stream has ${counted(count, 'newer event')}`]),
+    ...(isHolder || count === null ? [] : [`once the stream has ${counted(count, 'newer event')}`]),
   ]
   const loss = ends.length === 0 ? '' : `, and begins to miss them ${ends.join(', or ')}`
+  if (problem === 'holds')
+    return `holds about ${amount} (${megabytes(bytes ?? 0)}) past the stream's retention${loss}`
   return `has had unread events since ${minuteOf(at!)}${loss}`
 }
 
@@ -134,7 +139,7 @@ function adviceFor(found: FoundProblem): string {
   if (failure !== null) return failureAdvice(found, failure)
   if (problem === 'incomplete')
     return "Its tables lack those events, and a rebuild can't bring them back. If it was meant to replace another table, keep that one. This shows for a week."
-  const keep = `To keep unread events, run \`millrace retention ${stream} --keep-unread\`.`
+  const keep = `To keep unread events without an end, run \`millrace retention ${stream} --keep-unread\`.`
   if (problem === 'missed')
     return `They were deleted before it had read them. This shows for a week.${keepUnread || isManaged || kind === 'job' ? '' : ` ${keep}`}`
   if (isManaged)

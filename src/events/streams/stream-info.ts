@@ -12,7 +12,7 @@ import { assertReadableName } from '../../base/names/names.ts'
 import { isAhead } from './continue-offsets.ts'
 import { listHorizonHolders, type HorizonHolder } from './horizon-holders.ts'
 import { explainProblem, problemsJson, type FoundProblem } from './reader-problems.ts'
-import { jobReaders, lagMs, missedBy, readerOfRow, unreadEvents } from './unread.ts'
+import { keepUnreadOf, jobReaders, lagMs, missedBy, readerOfRow, unreadEvents } from './unread.ts'
 import { storedEvents } from './stored-events.ts'
 
 /** The state of a stream. */
@@ -105,7 +105,7 @@ function summaryPairs(on: Executor): SQL {
     'last', ${edge(sql`max`)},
     'horizon', h.o_horizon,
     'retention', json_build_object(
-      'ageMs', s.retain_age_ms, 'count', s.retain_count, 'keepUnread', s.keep_unread),
+      'ageMs', s.retain_age_ms, 'count', s.retain_count, 'keepUnread', ${keepUnreadOf}),
     'agents', s.agents`
 }
 

@@ -34,7 +34,20 @@ export function missedBy(on: Executor, reader: ReaderKey): SQL {
     where (n.stream_id, n.kind, n.tenant, n.name) = (${reader})), 0)`
 }
 
-/** An SQL expression: from when on the stream `s` may delete an unread event of that time for its age; null: never. */
-export function expiryOf(publishedAt: SQL): SQL {
-  return sql`case when not s.keep_unread then ${publishedAt} + s.retain_age_ms::double precision * interval '1 millisecond' end`
+/** An SQL expression: `keepUnread` of the stream `s`. */
+export const keepUnreadOf: SQL = sql`case when s.keep_unread then true when s.drops_unread then false end`
+
+/** An SQL expression: how long retention waits for a reader. See drizzle/functions/readers/hold_kind.sql. */
+export function holdKind(on: Executor, reader: ReaderKey): SQL {
+  return sql`${qualified(on, 'hold_kind')}(${reader})`
+}
+
+/** An SQL expression: from when on the stream `s` may delete a reader's unread event of that time for its age; null: never. */
+export function expiryOf(on: Executor, reader: ReaderKey, publishedAt: SQL): SQL {
+  return sql`case when ${publishedAt} is not null and coalesce(s.retain_age_ms, s.retain_count) is not null then
+    case coalesce(${holdKind(on, reader)}, 'none')
+      when 'none' then ${publishedAt} + s.retain_age_ms::double precision * interval '1 millisecond'
+      when 'limited' then ${qualified(on, 'hold_ends_at')}(s.retain_age_ms, ${publishedAt}, (
+        select n.hold_reported_at from ${on.tables.readerStates} n where (n.stream_id, n.kind, n.tenant, n.name) = (${reader})))
+    end end`
 }

@@ -75,7 +75,7 @@ export function queueTables(schema: PgSchema) {
       targetVersion: integer('target_version').notNull().default(0),
       /** When a message was last claimed, up to 15 seconds too early. Tells a busy queue from a stalled one. */
       claimedAt: timestamptz('claimed_at'),
-      /** Its messages are runs. Those that have ended are kept in `runs`, for `retain_finished_ms` or 7 days. */
+      /** Its messages are runs. Those that have ended are kept in `runs`, for `retain_finished_ms`: see `expired_runs.sql`. */
       isJob: boolean('is_job').notNull().default(false),
       /** Its messages only wake a consumer of an app. It has a row in `jobs`, but no runs, so `isJob` is false. */
       isConsumer: boolean('is_consumer').notNull().default(false),

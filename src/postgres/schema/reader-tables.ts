@@ -33,6 +33,8 @@ export function readerTables(schema: PgSchema) {
       lossReportedOffset: number('loss_reported_offset'),
       lossReportedAt: timestamptz('loss_reported_at'),
       stallReportedOffset: number('stall_reported_offset'),
+      /** The last alert that its hold will end: see `hold_ends_at.sql`. */
+      holdReportedAt: timestamptz('hold_reported_at'),
       /** The expired events that are kept for it lie between these offsets; null: there are none. */
       holdsFrom: number('holds_from'),
       holdsThrough: number('holds_through'),
@@ -61,6 +63,11 @@ export function readerTables(schema: PgSchema) {
   const heldRanges = schema.table('held_ranges', {
     streamId: integer('stream_id').primaryKey(),
     offsets: offsetRanges('offsets').notNull(),
+    /** The `held_bytes` of the last holder that has had its turn in `release_holds.sql`, and when their round began. */
+    checkedBytes: number('checked_bytes'),
+    roundBeganAt: timestamptz('round_began_at')
+      .notNull()
+      .default(sql`now()`),
   })
 
   return { readerStates, heldRanges }

@@ -23,8 +23,10 @@ export function streamTables(schema: PgSchema) {
       retainAgeMs: bigint('retain_age_ms', { mode: 'number' }),
       /** Retention: how many of the newest events are kept; null: all. */
       retainCount: bigint('retain_count', { mode: 'number' }),
-      /** Retention never deletes events that a consumer has not passed yet. */
+      /** `keepUnread: true`. It wins over `drops_unread`. With neither, the stream has the default: see `hold_kind.sql`. */
       keepUnread: boolean('keep_unread').notNull().default(false),
+      /** `keepUnread: false`. */
+      dropsUnread: boolean('drops_unread').notNull().default(false),
       /** The last event that was trimmed while agents could read the stream; 0: none. */
       trimmedThrough: bigint('trimmed_through', { mode: 'number' }).notNull().default(0),
       /** Retention or a trim has deleted events, or may have before this was recorded. */

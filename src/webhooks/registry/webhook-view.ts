@@ -51,7 +51,7 @@ export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
       'ahead', ${isAhead(on, sql`p."offset"`, sql`h.last`)},
       'lag', least(counted.events, ${most}), 'lagCapped', counted.events > ${most},
       'unread', least(counted.events, ${most}), 'lagMs', ${lagMs}, 'missed', ${missedBy(on, reader)},
-      'missesAt', (select ${isoText(expiryOf(sql`u.o_since`))} from ${streams} s
+      'missesAt', (select ${isoText(expiryOf(on, reader, sql`u.o_since`))} from ${streams} s
         where s.id = p.stream_id and (p.state <> 'active' or p.suspended)),
       'retrying', least(counted.retrying, ${most}), 'blocked', least(counted.blocked, ${most}),
       'dead', least(counted.dead, ${most}),

@@ -60,16 +60,18 @@ function retentionWarnings({
 }: DeployEffects['retentions'][number]): string[] {
   return fields.flatMap((field) => {
     const [before, now, wanted] = [was?.[field], is[field], declared[field]]
-    if (keepsMore(now, wanted))
+    if (keepsMore(field, now, wanted))
       return `The stream "${stream}" keeps ${inWords(field, now)}, although the code declares ${inWords(field, wanted)}, because an operator or another app has set that. Declare the same${hasReset ? '' : `, or run \`${commandFor(stream, field, wanted)}\``}`
-    if (keepsMore(before, now))
+    if (keepsMore(field, before, now))
       return `This deploy has shortened the retention of the stream "${stream}" from ${inWords(field, before)} to ${inWords(field, now)}`
     return []
   })
 }
 
-function keepsMore(one: Value, other: Value): boolean {
-  return one !== undefined && other !== undefined && Number(one ?? Infinity) > Number(other ?? Infinity)
+function keepsMore(field: Field, one: Value, other: Value): boolean {
+  // the default of `keepUnread` lies between false and true
+  const ofNull = field === 'keepUnread' ? 0.5 : Infinity
+  return one !== undefined && other !== undefined && Number(one ?? ofNull) > Number(other ?? ofNull)
 }
 
 function inWords(field: Field, value: Value): string {
@@ -82,6 +84,7 @@ function inWords(field: Field, value: Value): string {
 function commandFor(stream: string, field: Field, value: Value): string {
   const days = Number(value) / dayMs
   if (field === 'ageMs' && !Number.isInteger(days)) return `stream.configure({ ageMs: ${value} })`
-  if (field === 'keepUnread') return `millrace retention ${stream} --no-keep-unread`
+  if (field === 'keepUnread')
+    return `millrace retention ${stream} --${value === null ? 'reset' : 'no'}-keep-unread`
   return `millrace retention ${stream} ${field === 'ageMs' ? `--days ${days}` : `--count ${value}`}`
 }

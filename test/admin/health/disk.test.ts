@@ -64,10 +64,11 @@ it('millrace retention changes only what it is given, and refuses unknown stream
   const set = async (flags: string): Promise<unknown> =>
     JSON.parse((await millrace(`retention audit --json ${flags}`)).out)
   expect((await millrace('retention audit')).out).toBe('✓ audit keeps its events forever\n')
-  expect(await set('--days 1')).toEqual({ ageMs: 86_400_000, count: null, keepUnread: false })
+  expect(await set('--days 1')).toEqual({ ageMs: 86_400_000, count: null, keepUnread: null })
   expect(await set('--count 5 --keep-unread')).toEqual({ ageMs: 86_400_000, count: 5, keepUnread: true })
   expect(await set('--days none')).toEqual({ ageMs: null, count: 5, keepUnread: true })
   expect(await set('--count none --no-keep-unread')).toEqual({ ageMs: null, count: null, keepUnread: false })
+  expect(await set('--reset-keep-unread')).toEqual({ ageMs: null, count: null, keepUnread: null })
   expect((await millrace('retention audit --days 0')).err).toContain('from 1 to 36500')
   expect(await millrace('retention adit --days 1')).toMatchObject({ code: 1, out: '' })
 })

@@ -132,7 +132,7 @@ describe('a loss', () => {
   it('W1, U3, U4: is announced, counted and reported once, and the webhook goes on with what is left', async () => {
     const platform = await start({ forwarders: 1 })
     const { store } = platform
-    await store.stream('orders').configure({ ageMs: 10 * minuteMs })
+    await store.stream('orders').configure({ ageMs: 10 * minuteMs, keepUnread: false })
     await platform.webhook('pager', { stream: 'millrace.jobs' })
     const { id } = await platform.webhook('away', { paused: true })
     await platform.publish(numbered(2))

@@ -39,6 +39,8 @@ it.each<[Partial<Retention>, Partial<Retention>]>([
   [{ ageMs: days(30) }, { ageMs: null }],
   [{ count: 5 }, { count: 6 }],
   [{ keepUnread: false }, { keepUnread: true }],
+  [{ keepUnread: false }, { keepUnread: null }],
+  [{ keepUnread: null }, { keepUnread: true }],
 ])('J14: a deploy that declares %j leaves %j, which an operator has set', async (declared, byHand) => {
   const shop = await startShop()
   await shop.deploy(declared)
@@ -99,5 +101,5 @@ it('J14: no default replaces a chosen "forever", or reaches a stream of an earli
   await shop.platform.quietStore.stream('earlier').configure({})
   await shop.deploy(undefined, ['orders', 'chosen', 'earlier'])
   for (const name of ['orders', 'chosen', 'earlier'])
-    expect(await shop.retention(name), name).toEqual({ ageMs: null, count: null, keepUnread: false })
+    expect(await shop.retention(name), name).toEqual({ ageMs: null, count: null, keepUnread: null })
 })

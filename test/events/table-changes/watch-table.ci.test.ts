@@ -40,7 +40,7 @@ describe('a watched table', () => {
     expect((await world.store.stream('own').info()).retention).toEqual({
       ageMs: null,
       count: 5,
-      keepUnread: false,
+      keepUnread: null,
     })
   })
 

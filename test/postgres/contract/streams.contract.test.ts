@@ -289,7 +289,7 @@ describeOnEveryDriver('a stream handle', (given) => {
     const offsets = await numbered(stream, 4)
     await stream.consumer('b').save(offsets[1]!)
     await stream.consumer('a').save(offsets[3]!)
-    expect(await stream.configure({ ageMs: 5_000 })).toEqual({ ageMs: 5_000, count: null, keepUnread: false })
+    expect(await stream.configure({ ageMs: 5_000 })).toEqual({ ageMs: 5_000, count: null, keepUnread: null })
     await stream.configure({ count: 9, keepUnread: true })
     await stream.trim(offsets[0]!)
     const info = await stream.info()

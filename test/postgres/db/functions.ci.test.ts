@@ -183,7 +183,10 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('delete_events', 1, [], [])
     await call('advance_start', 1)
     await call('owed_events', 1, [1], ['x'], false)
-    await call('release_holds', 1)
+    called.add('release_holds').add('release_hold').add('end_hold')
+    await call('events_between', 1, 'x', 0, 1, 1)
+    await call('hold_ends_at', 1, 'epoch', null)
+    await call('may_alert')
     await call('remember_for_consumer', 1, 'none', '{}')
     await expect(call('begin_batch', 'none', '{}', 0, null)).rejects.toMatchObject({ code: 'MR023' })
     called.add('refuse_commit')
@@ -198,7 +201,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('reader_alert', 1, 'job', 'x', 'missed', 'epoch', 1)
     await call('append_alerts', [], [])
     for (const kind of ['webhook', 'consumer', 'job']) {
-      for (const name of ['find_reader', 'hold_of']) await call(name, 1, kind, '', 'x')
+      for (const name of ['find_reader', 'hold_of', 'hold_kind']) await call(name, 1, kind, '', 'x')
       for (const name of ['unread_events', 'unread_now']) await call(name, 1, kind, '', 'x', 1)
     }
     called.add('keep_event_data')

@@ -66,7 +66,7 @@ it.for(ways)('W17: in %s, an event that retention deletes has had its last attem
   // the last request to the second one comes before its time is up, so it may have recovered
   for (const disableAfterMs of [hours(0.1), hours(2), null])
     ids.push((await platform.webhook(`after${disableAfterMs}`, { ...slow, disableAfterMs })).id)
-  await platform.store.stream('orders').configure({ ageMs: hours(1) })
+  await platform.store.stream('orders').configure({ ageMs: hours(1), keepUnread: false })
   await publish(platform, hours(4.5))
   expect(platform.endpoints.arrivals).toHaveLength(6)
   expect(await Promise.all(ids.map((id) => platform.store.webhooks.get(id)))).toMatchObject(

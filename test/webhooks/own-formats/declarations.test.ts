@@ -95,7 +95,9 @@ it('W11: retention keeps the events that wait for a missing format, and for a da
     ).map(({ data }) => data)
   }
   await load(platform, ['legacy'], { name: 'shop' })
-  await platform.sql(`update millrace.streams set retain_count = 1 where name = 'orders'`)
+  await platform.sql(
+    `update millrace.streams set retain_count = 1, drops_unread = true where name = 'orders'`,
+  )
   await webhookIn(platform, 'legacy', 'acme', 'acme')
   await webhookIn(platform, 'legacy', 'idle', 'idle')
   await webhooks.pause(await webhookIn(platform, 'legacy', 'paused'))

@@ -50,7 +50,8 @@ export function RunList({ filter }: { filter: Filter }): ReactNode {
             </Empty>
           ) : (
             <Empty title="No runs found">
-              Runs show up when they are sent. By default, they are kept for 7 days after they end.
+              Runs show up when they are sent. By default, they are kept for 7 days after they end, or 30 if
+              they fail.
             </Empty>
           )}
           <More query={query} label={isSearch ? 'Search older runs' : undefined} />

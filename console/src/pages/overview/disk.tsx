@@ -43,7 +43,7 @@ export function Disk({ disk }: Pick<Overview, 'disk'>): ReactNode {
       {unlimited !== undefined && (
         <div className={css.hint}>
           <p>The stream “{unlimited}” keeps its events forever. To set a limit, choose it above, or run:</p>
-          <code>npx millrace retention --days 30 --keep-unread {unlimited.replace(/^-/, '-- -')}</code>
+          <code>npx millrace retention --days 30 {unlimited.replace(/^-/, '-- -')}</code>
         </div>
       )}
     </Panel>

@@ -1,4 +1,4 @@
-import { Button, Switch, TextInput } from '@mantine/core'
+import { Button, NativeSelect, Switch, TextInput } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import { client, queries, type StreamInfo } from '../../api.ts'
@@ -76,9 +76,8 @@ function RetentionForm({ stream, retention }: { stream: string; retention: Strea
   const { mutate, isPending } = useMutation({
     async mutationFn(given: FormData) {
       const { duration, number } = formValues(given)
-      await client
-        .stream(stream)
-        .configure({ ageMs: duration('days'), count: number('count'), keepUnread: given.has('keepUnread') })
+      const keepUnread = JSON.parse(given.get('keepUnread') as string) as boolean | null
+      await client.stream(stream).configure({ ageMs: duration('days'), count: number('count'), keepUnread })
     },
     onSuccess: () => say('Saved.'),
     onError: sayProblem,
@@ -109,11 +108,16 @@ function RetentionForm({ stream, retention }: { stream: string; retention: Strea
             defaultValue={count ?? ''}
           />
         </div>
-        <Switch
+        <NativeSelect
           name="keepUnread"
-          defaultChecked={keepUnread}
+          defaultValue={String(keepUnread)}
           label="Keep unread events"
-          description="An event stays while a consumer or a webhook has yet to receive it. Otherwise, they miss it."
+          description="How long an expired event waits for a consumer or a webhook that has yet to receive it"
+          data={[
+            { value: 'null', label: 'Up to 90 days, except for disabled webhooks' },
+            { value: 'true', label: 'Until all have received it' },
+            { value: 'false', label: 'Not at all: they miss it' },
+          ]}
         />
         <div>
           <Button type="submit" loading={isPending}>

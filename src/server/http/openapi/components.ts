@@ -34,7 +34,7 @@ import { importBody, importResult } from '../../../base/api/webhook-import.ts'
 import { grantedPortal } from '../../../base/api/token.ts'
 import { shownWebhook, webhookChange, webhookInput } from '../../../base/api/webhook.ts'
 
-const retention = { ageMs: orNull(integer), count: orNull(integer), keepUnread: boolean }
+const retention = { ageMs: orNull(integer), count: orNull(integer), keepUnread: orNull(boolean) }
 const eventPage = { events: list(named('Event')), next: integer, horizon: orNull(integer) }
 
 /** The schemas that the operations refer to. */

@@ -5,8 +5,8 @@ const pausedWebhooks = (tenant: string, types: string): string => `
     select 'wh_' || lpad(n::text, 20, '0'), s.id, ${tenant}, ${types}, 'https://example.com/', 'key', 'standard', 'v1', 'paused', 1, 1000, 0
     from millrace.streams s, generate_series(1, 300) n where s.name = 'orders'`
 
-/** Creates the stream `orders`, whose events expire at once. */
-export const expiringStream: string = `insert into millrace.streams (name, retain_count) values ('orders', 0)`
+/** Creates the stream `orders`, whose events expire at once, also unread ones. */
+export const expiringStream: string = `insert into millrace.streams (name, retain_count, drops_unread) values ('orders', 0, true)`
 
 /** Statements that each add 300 readers, and how many events these miss together of {@link thousandEvents}. */
 export const stoppedReaders: Record<string, { add: string; missed: number }> = {

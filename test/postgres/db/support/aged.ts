@@ -60,7 +60,7 @@ export const ageByAMinute = `
   insert into millrace.delivery_counts values (now() - interval '3 days', 1, 1);
   insert into millrace.publish_keys (stream_id, key, content_hash, expires_at) values (1, 'old', '', now());
   insert into millrace.locks (name, fence, until) values ('old', 1, now() - interval '2 days');
-  insert into millrace.runs (id, queue_id, state, ended_at) values (0, millrace.ensure_queue('sync'), 'failed', now() - interval '8 days');
+  insert into millrace.runs (id, queue_id, state, ended_at) values (0, millrace.ensure_queue('sync'), 'failed', now() - interval '31 days');
   insert into millrace.horizon_marks select stream_id, clock_timestamp() - interval '31 days', "offset" from millrace.events
     where stream_id = (select millrace.ensure_stream('monthly')) order by "offset" limit 1;
   update millrace.schedules set next_at = now() - interval '1 second' where name = '1';`

@@ -28,7 +28,7 @@ export function streamSuite(api: Api): void {
       await api.call('PUT', `${base}/consumers/c`, { offset: offsets[0] })
       expect(await expectJson(await api.call('GET', base), 200)).toMatchObject({
         ...{ name: stream, first: offsets[0], last: offsets[2], heldBy: [] },
-        retention: { ageMs: null, count: null, keepUnread: false },
+        retention: { ageMs: null, count: null, keepUnread: null },
         consumers: [{ name: 'c', kind: 'consumer', offset: offsets[0], lag: 2 }],
       })
       await expectProblem(await api.call('GET', `/v1/streams/${freshName()}`), 'NOT_FOUND')

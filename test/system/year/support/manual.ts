@@ -26,7 +26,16 @@ const tablesOf: Record<string, string[]> = {
     'fan_out_children',
     'dedupe_keys',
   ],
-  'ended runs, also failed ones, with steps and logs': [
+  'ended runs, with steps and logs': [
+    'runs',
+    'steps',
+    'run_entries',
+    'run_events',
+    'fan_outs',
+    'fan_out_children',
+    'resumptions',
+  ],
+  'failed runs, with steps and logs': [
     'runs',
     'steps',
     'run_entries',

@@ -7,6 +7,7 @@ import { reviewKeyScopes } from './key-scopes.ts'
 import { reviewKeyStreams } from './key-streams.ts'
 import { reviewSecrets } from './secrets.ts'
 import { reviewAgentsOfUsers } from './agents-of-users.ts'
+import { reviewUnreadEvents } from './unread-events.ts'
 import { reviewSources } from './sources.ts'
 
 /**
@@ -28,6 +29,7 @@ const reviews: Record<string, Review> = {
   secrets: reviewSecrets,
   "customers' sources": reviewSources,
   "agents' subscriptions": reviewAgentsOfUsers,
+  'streams with a retention': reviewUnreadEvents,
 }
 
 /** A missing table, column or function, and a missing privilege. */

@@ -41,7 +41,8 @@ export function streamFields(): RouteHelps {
       retention: 'how long the stream [keeps its events](../operate/retention.md#streams)',
       'retention.ageMs': 'delete events after this long. Null means never (default: unchanged)',
       'retention.count': 'keep this many of the newest events. Null means all (default: unchanged)',
-      'retention.keepUnread': "keep events that a consumer or webhook hasn't read (default: unchanged)",
+      'retention.keepUnread':
+        "how long expired events wait for a consumer or webhook that hasn't read them: null is up to 90 days, true has no end, and false is not at all (default: unchanged)",
     },
     'DELETE /v1/streams/:stream/events': { '?through': required('the last offset to delete') },
     'POST /v1/streams/:stream/erase': {

@@ -31,7 +31,7 @@ export const webhookNotes = {
   ],
   'POST /v1/webhooks/:id/pause': [
     'Nothing is sent while a webhook is paused or disabled, or its tenant is suspended. Its events wait ' +
-      "until you resume it, also those of `seek`, `redrive` and `retry`. Without `keepUnread`, the stream's retention " +
+      "until you resume it, also those of `seek`, `redrive` and `retry`. Unless `keepUnread` is true, the stream's retention " +
       'deletes them from `missesAt` on, and they count as `missed`.',
   ],
   'POST /v1/webhooks/:id/resume': [
