@@ -11,7 +11,7 @@ function get(path) {
 }
 
 // Svix's answers for what a plan or a token doesn't include.
-const refusals = [402, 403, 405, 501]
+const refusals = new Set([402, 403, 405, 501])
 
 async function ask(path) {
   const response = await get(path)
@@ -27,7 +27,7 @@ async function extras(path) {
     const response = await get(`${path}/${name}`)
     const text = await response.text()
     if (response.ok) found[name] = JSON.parse(text || 'null')
-    else if (refusals.includes(response.status)) found.unchecked.push(name)
+    else if (refusals.has(response.status)) found.unchecked.push(name)
     else if (response.status !== 404) throw new Error(`${path}: ${response.status}`)
   }
   return found
@@ -59,7 +59,7 @@ async function printDestinations(app) {
   } catch (error) {
     // a Svix that you host yourself has no such list
     if (error.cause === 404) return
-    if (!refusals.includes(error.cause)) throw error
+    if (!refusals.has(error.cause)) throw error
     console.error(
       `${error.message}: look for its FIFO and polling endpoints in Svix`,
     )

@@ -471,7 +471,11 @@ it("exports Svix's endpoints, but fails and names the application, if it may not
     'app/a/endpoint': [svixEndpoint('plain')],
     'app/a/destination': 403,
   })
-  const [process, log, error] = [{ env: { SVIX_TOKEN: 'token.eu' } }, vi.fn(), vi.fn()]
+  const [process, log, error] = [
+    { env: { SVIX_TOKEN: 'token.eu' } },
+    vi.fn<() => void>(),
+    vi.fn<() => void>(),
+  ]
   await runInNewContext(`(async () => {${migrationScript('svix-endpoints.mjs')}})()`, {
     fetch,
     process,
