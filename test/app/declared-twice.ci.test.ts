@@ -1,6 +1,8 @@
 import { runInThisContext } from 'node:vm'
+import { integer, pgTable } from 'drizzle-orm/pg-core'
 import { transformSync } from 'esbuild'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import type { App } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { Log } from '../../src/base/ports/ports.ts'
@@ -210,6 +212,35 @@ it('warns of a stream without formats and of a limit that are declared again', a
     await Promise.resolve(app.limit('api', { concurrency: 1 }))
   }
   expect(warned()).toEqual([{ stream: 'orders' }, { limit: 'api' }])
+})
+
+describe('in production, a second declaration', () => {
+  const year = { retention: { ageMs: 365 * 86_400_000, count: null } }
+  const events = { placed: z.object({}) }
+  const table = (app: App): unknown => app.table(pgTable('orders', { id: integer() }), { columns: ['id'] })
+  const stream = (options: object) => (app: App) => app.stream('orders', options)
+  const limit = (concurrency: number) => (app: App) => app.limit('api', { concurrency })
+
+  it.each<[string, (app: App) => unknown, (app: App) => unknown]>([
+    ['a shorter retention', stream(year), stream({ retention: { ageMs: 86_400_000 } })],
+    ['other event types', stream({ events }), stream({ events: { paid: z.object({}) } })],
+    ['types in place of a retention', stream(year), stream({ events })],
+    ["a retention in place of a table's columns", table, stream(year)],
+    ['a higher limit', limit(1), limit(50)],
+  ])('is refused with %s, but not in development', async (_what, first, second) => {
+    const [live, local] = [open(production).app, open({ NODE_ENV: 'development' }).app]
+    await Promise.all([first(live), first(local)])
+    expect(() => second(live)).toThrow('with other options. Declare it once')
+    expect(() => second(local)).not.toThrow()
+  })
+
+  it('can repeat the first, add to it or leave parts out, and the stream loses nothing', async () => {
+    const { app } = open(production)
+    const reordered = { retention: { count: null, ageMs: year.retention.ageMs } }
+    for (const options of [{}, year, reordered, { ...year, events }, { events }, {}])
+      await Promise.resolve(stream(options)(app))
+    expect(runtimeOf(app).declared.streams.get('orders')).toMatchObject({ ...year, types: ['placed'] })
+  })
 })
 
 it('warns if a second app of the process takes over a job', async () => {

@@ -1,3 +1,5 @@
+import { isObject } from '../../base/json/is-object.ts'
+import type { SharedLimit } from '../../work/jobs/shared-limits.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
@@ -73,6 +75,10 @@ export function guardDeclaring(app: GuardedApp): DeclarationGuard {
       )
       return false
     }
+    if (isRepeat && !hasAllOf(kind, second, first)) {
+      if (hasAllOf(kind, first, second)) return false
+      throw declaredOtherwise(kind, name)
+    }
     if (site !== undefined) {
       const place = JSON.stringify([app.name, app.databaseUrl, key, site])
       if (ofAllApps.has(place) && !isReload() && app.isServerless()) throw definedTwice(kind, name)
@@ -99,6 +105,30 @@ export function guardDeclaring(app: GuardedApp): DeclarationGuard {
 /** Whether a declaration has functions or secrets that work for other callers too. */
 function hasCode(kind: string, item: unknown): boolean {
   return kind === 'stream' ? (item as DeclaredStream).formats !== undefined : kind !== 'limit'
+}
+
+/** Whether one declaration of a stream or a limit can take the place of another, and nothing is lost. */
+function hasAllOf(kind: string, one: unknown, other: unknown): boolean {
+  const facts = new Set(factsOf(kind, one))
+  return factsOf(kind, other).every((fact) => facts.has(fact))
+}
+
+function factsOf(kind: string, item: unknown): string[] {
+  if (kind === 'limit') return [textOf((item as SharedLimit).options)]
+  const { retention, origin, types = [], formats } = item as DeclaredStream
+  return [
+    ...(retention === undefined ? [] : [textOf(retention)]),
+    ...(origin === undefined ? [] : [origin]),
+    ...types.map((type) => `type ${type}`),
+    ...Array.from(formats?.keys() ?? [], (format) => `format ${format}`),
+  ]
+}
+
+/** The same for any order of the fields. */
+function textOf(options: object): string {
+  return JSON.stringify(options, (_, value: unknown) =>
+    isObject(value) ? Object.fromEntries(Object.entries(value).toSorted()) : value,
+  )
 }
 
 /** Two modules may use one name for different things. The texts of their functions can prove that, but never the opposite. */
@@ -150,6 +180,14 @@ function declaredTwice(kind: string, name: string, first: unknown): Error {
   return invalidInput(
     'name',
     `is taken: the app already has a ${subject}. Declare it once, at the top of a module, and not for each request. ${instead}. If these are two, rename one. For a hot reload, set NODE_ENV=development`,
+  )
+}
+
+function declaredOtherwise(kind: string, name: string): Error {
+  const instead = kind === 'stream' ? `, or get one with \`app.stream('${name}')\`` : ''
+  return invalidInput(
+    'name',
+    `is taken: the app already has a ${kind} "${name}" with other options. Declare it once, and share its handle${instead}`,
   )
 }
 
