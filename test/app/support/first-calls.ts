@@ -25,7 +25,7 @@ export function declareShop(app: App, isNew: boolean) {
     orders.on(...(isNew ? ['made', 'paid'] : ['made'])),
     { stream: 'stored', types: [isNew ? '*' : 'none'] },
   ]
-  app.job('mail', { on: [...on, ...(payments ? [payments.on()] : [])] }, () => {})
+  app.job('mail', { on: [...on, ...(payments ? [payments.on('charged')] : [])] }, () => {})
   const limits = isNew
     ? { startWithinMs: 5 * minuteMs, concurrency: 2, cron: '0 3 1 1 *' }
     : { startWithinMs: 60 * minuteMs }

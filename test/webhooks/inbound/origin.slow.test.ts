@@ -6,7 +6,6 @@ import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { reviewSources } from '../../../src/postgres/db/migrate/review/sources.ts'
 import { steeringHeaders } from '../../../src/work/queues/run-headers.ts'
-import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import { call, rootKey, useApps } from '../../app/support/apps.ts'
 import { openTransaction } from '../../work/jobs/support/open-transaction.ts'
 import { createGate } from '../../support/receiver.ts'
@@ -52,8 +51,7 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
   }
 
   it('I4: a job on a source only runs for what that source has verified', async () => {
-    const warn = vi.fn<() => void>()
-    const app = apps.create({ log: { ...silentLog, warn } })
+    const app = apps.create()
     const own = app.source<{ [type]: { id: string } }>(name, declaration)
     const other = app.source<Record<string, { id: string }>>(`${name}-other`, {
       ...declaration,
@@ -80,7 +78,13 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
     const standIn = { 'millrace-stand-in': JSON.stringify({ origin: `source:${name}` }) }
     await whole.publish({ type, data: { id: 'library' }, headers: standIn })
     await whole.publish({ type: 'note', data: { id: 'note' } })
-    await own.publish({ type, data: { id: 'handle' } })
+    const byHand = { type, data: { id: 'handle' } } as const
+    const refusal = `would not reach the job "${name}-own"`
+    await expect(own.publish(byHand)).rejects.toThrow(refusal)
+    await expect(own.publishMany([byHand])).rejects.toThrow(refusal)
+    // no job waits for this type from the source, and one that selects it from anybody gets it
+    await own.publish({ type: 'memo', data: { id: 'handle' } } as never)
+    await other.publish({ type: 'note', data: { id: 'both' } })
     await session.query(`select millrace.publish_event($1, $2, '{"id":"sql"}')`, [name, type])
     await receive(app, `${name}-other`, 'other')
     await receive(app, name, 'own')
@@ -97,9 +101,8 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
     ])
     await settle(app, mode)
     expect(ran.own).toEqual(['own'])
-    expect(ran.mixed.sort()).toEqual(['note', 'other'])
-    expect(ran.whole.sort()).toEqual(['handle', 'key', 'library', 'note', 'other', 'own', 'sql'])
-    expect(warn).toHaveBeenCalledWith({ stream: name }, expect.stringContaining('start no jobs'))
+    expect(ran.mixed.sort()).toEqual(['both', 'note', 'other'])
+    expect(ran.whole.sort()).toEqual(['both', 'handle', 'key', 'library', 'note', 'other', 'own', 'sql'])
     expect((await siteOf(app, rootKey).client.sources.get(name)).lastEvents).toHaveLength(1)
   })
 
@@ -171,7 +174,10 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
     app.consumer(`${name}-table`, { on: changes.on() }, note(got.table))
     await open(app)
 
-    await source.publish({ type, data: { id: 'handle' } })
+    await expect(source.publish({ type, data: { id: 'handle' } })).rejects.toThrow(
+      `would not reach the consumer "${name}-source"`,
+    )
+    await app.stream(source.name).publish({ type, data: { id: 'library' } })
     await receive(app, source.name, 'own')
     await session.query(`select millrace.publish_event($1, $2, '{"id":"sql"}')`, [source.name, type])
     await app.store.stream(table).publish({ type: `${table}.inserted`, data: { new: { id: 9 } } })
