@@ -34,10 +34,16 @@ describe('millrace adopt', () => {
     expect(out).toMatch(/^ {2}installation id {2}[0-9a-f-]{36} -> a new one$/m)
   })
 
-  it('warns of a misspelled setting, without which it works on another schema', async () => {
+  it('refuses a misspelled setting, without which it would work on another schema', async () => {
     const env = { DATABASE_URL: database.url, MILLRACE_SHEMA: 'hooks' }
+    const { code, err } = await run(['adopt', '--environment', 'preview-12', '--dry-run'], { env })
+    expect([code, err]).toEqual([1, expect.stringContaining('rename it to MILLRACE_SCHEMA')])
+  })
+
+  it('warns of another unknown setting', async () => {
+    const env = { DATABASE_URL: database.url, MILLRACE_LISTN: '0' }
     const { err } = await run(['adopt', '--environment', 'preview-12', '--dry-run'], { env })
-    expect(err).toBe('warning Unknown variable MILLRACE_SHEMA: did you mean MILLRACE_SCHEMA?\n')
+    expect(err).toBe('warning Unknown variable MILLRACE_LISTN: did you mean MILLRACE_LISTEN?\n')
   })
 
   it('W7: tells what it has done', async () => {

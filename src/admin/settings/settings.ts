@@ -4,6 +4,7 @@ import { readCertificates } from '../../postgres/db/address/read-certificates.ts
 import { environmentNameRule, isEnvironmentName } from '../../base/names/labels.ts'
 import { assertSchemaName } from '../../base/names/names.ts'
 import { platformEnvironment } from './platform-environment.ts'
+import { assertNoMisspelledSetting } from './unknown-settings.ts'
 import { parseAllowedTargets } from '../../webhooks/sending/targets/allowed-targets.ts'
 import { readEgressProxy } from '../../webhooks/sending/targets/egress-proxy.ts'
 import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
@@ -139,6 +140,7 @@ export type Environment = Record<string, unknown>
  */
 export function readSettings(env: Environment): Settings {
   assertOneDatabase(env)
+  assertNoMisspelledSetting(env)
   const schema = text(env, 'MILLRACE_SCHEMA') ?? 'millrace'
   assertSchemaName(schema)
   const named = environmentName(env, 'MILLRACE_ENVIRONMENT')

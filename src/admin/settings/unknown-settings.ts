@@ -1,3 +1,4 @@
+import { refuseSetting } from '../../postgres/db/address/read-address.ts'
 import type { Environment } from './settings.ts'
 
 /** Every `MILLRACE_…` variable that is read somewhere. */
@@ -61,6 +62,23 @@ export function unknownSettings(env: Environment): UnknownSetting[] {
     .filter((name) => name.startsWith('MILLRACE_') && !unreported.test(name) && !knownSettings.includes(name))
     .toSorted()
     .map((name) => ({ name, nearest: nearestOf(name) }))
+}
+
+/** Without these, a process uses other tables, counts a copy as the original, or sends past the proxy. */
+const unsafeToMiss = new Set(['MILLRACE_SCHEMA', 'MILLRACE_ENVIRONMENT', 'MILLRACE_EGRESS_PROXY'])
+
+/**
+ * Other unknown names only get a warning, because apps use the prefix too, and so does Kubernetes for a service.
+ *
+ * @throws INVALID_SETTING if a setting that is unsafe to miss is absent, and a variable has almost its name
+ */
+export function assertNoMisspelledSetting(env: Environment): void {
+  for (const { name, nearest } of unknownSettings(env)) {
+    if (nearest === null || !unsafeToMiss.has(nearest) || env[nearest] || !env[name]) continue
+    // these can be an app's own: a second schema, and the scheme of a URL
+    if (name.startsWith(nearest) || name.endsWith('_SCHEME') || distance(name, nearest) > 2) continue
+    refuseSetting(name, `is not a setting: rename it to ${nearest}, or remove it to go on without that`)
+  }
 }
 
 interface WarningLog {

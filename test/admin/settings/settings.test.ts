@@ -175,6 +175,21 @@ describe('variables that nothing reads', () => {
     expect(lines[0]).not.toContain('hush')
   })
 
+  it.each([
+    ['MILLRACE_ENVIROMENT', 'MILLRACE_ENVIRONMENT', 'staging'],
+    ['MILLRACE_SHCEMA', 'MILLRACE_SCHEMA', 'hooks'],
+    ['MILLRACE_EGRES_PROXY', 'MILLRACE_EGRESS_PROXY', 'http://proxy.test:3128'],
+  ])('%s is refused, unless it is empty or %s is set too', (name, meant, value) => {
+    expect(() => readSettings({ [name]: value })).toThrow(`${name} is not a setting: rename it to ${meant}`)
+    expect(readSettings({ [name]: '' })).toEqual(readSettings({}))
+    expect(readSettings({ [name]: 'x', [meant]: value })).toEqual(readSettings({ [meant]: value }))
+  })
+
+  it.each(['SCHEME', 'SCHEMA_2', 'ENV', 'SERVICE_HOST', 'PORT', 'LOG_LEVL'])(
+    "MILLRACE_%s stops nothing, because it can be an app's own, or does no harm",
+    (name) => expect(readSettings({ [`MILLRACE_${name}`]: 'x' })).toEqual(readSettings({})),
+  )
+
   it('are none of those that the code reads', () => {
     const files = ['src', 'workers'].flatMap((folder) =>
       readdirSync(folder, { recursive: true, encoding: 'utf8' })
