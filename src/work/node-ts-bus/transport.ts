@@ -1,4 +1,5 @@
 import { forLog } from '../../base/errors/bare-error.ts'
+import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type {
   CoreDependencies,
   Middleware,
@@ -128,10 +129,14 @@ export class MillraceTransport implements Transport<BusReceipt> {
     await this.#endpoint.publish(this.#outgoing(event, attributes))
   }
 
+  /** @throws ENDPOINT_NOT_FOUND if no queue is bound to the command, which would be lost */
   async send<TCommand extends Command>(command: TCommand, attributes?: MessageAttributes): Promise<void> {
     const queues = await this.#endpoint.publish(this.#outgoing(command, attributes))
-    if (queues === 0)
-      this.#log.warn({ name: command.$name }, 'No queue is bound to a command, so nothing receives it')
+    if (queues > 0) return
+    throw new MillraceError(
+      'ENDPOINT_NOT_FOUND',
+      `no queue is bound to the command "${command.$name}": first initialize the bus that handles it, or publish an event if nobody has to receive it`,
+    )
   }
 
   /**

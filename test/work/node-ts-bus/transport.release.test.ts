@@ -193,8 +193,10 @@ describe.each(openDrivers)('the bus transport on $name', ({ open }) => {
       log,
       configure: (bus) => bus.asSendOnly().withHandler(handlerFor(SentOnly, () => {})),
     })
-    await bus.send(new SentOnly())
-    expect(log.warnings).toEqual(['No queue is bound to a command, so nothing receives it'])
+    await expect(bus.send(new SentOnly())).rejects.toMatchObject({ code: 'ENDPOINT_NOT_FOUND' })
+    // an event needs no receiver
+    await bus.publish(new SentOnly() as never)
+    expect(log.warnings).toEqual([])
     expect(await listBindings(opened.db, { topic: topicOf(SentOnly.NAME) })).toEqual([])
     expect(await listBindings(opened.db, { queue: 'sender' })).toEqual([])
 
