@@ -150,8 +150,7 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
         assertOpen,
         published,
         moved: settled,
-        erase: (offsets, erasing) =>
-          eraseEvents(db, { stream: name, offsets }, { ...erasing, clock }, ports.log),
+        erase: (offsets, erasing) => eraseEvents(db, { stream: name, offsets }, { ...erasing, clock }),
       })
     },
     streams: (range) => listStreams(db, range),

@@ -55,11 +55,8 @@ it('the library warns of what the HTTP API or the command line refuses', async (
   await store.webhooks.seek(id, { offset: 0, time: new Date() })
   await store.webhooks.redrive(id, { ids: [1] })
   await store.webhooks.rotateSecret(id, { overlap: 0 })
-  for (const name of ['warned', 'wanred']) await store.stream(name).erase([1])
   expect(warnings).toEqual(
-    ['"skipRetries"', '"time"', '"ids"', '"overlap"', 'no such stream'].map((text) =>
-      expect.stringContaining(text),
-    ),
+    ['"skipRetries"', '"time"', '"ids"', '"overlap"'].map((text) => expect.stringContaining(text)),
   )
 })
 

@@ -7,10 +7,10 @@ import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertAbsent, assertInteger } from '../../base/errors/assert.ts'
-import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertReadableName } from '../../base/names/names.ts'
-import type { Clock, Log } from '../../base/ports/ports.ts'
+import type { Clock } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import { takeTurns } from '../../base/ports/take-turns.ts'
 import { assertTenant } from '../../base/names/labels.ts'
@@ -58,13 +58,12 @@ export async function eraseTenant(db: Db, tenant: string, options: EraseOptions)
 /**
  * Erases single events for good, as {@link eraseTenant} erases those of a tenant. They may have expired already.
  *
- * @throws INVALID_NAME, INVALID_INPUT
+ * @throws INVALID_NAME, INVALID_INPUT, NOT_FOUND (no such stream)
  */
 export async function eraseEvents(
   db: Db,
   { stream, offsets }: { stream: string; offsets: readonly number[] },
   options: EraseOptions,
-  log?: Log,
 ): Promise<EventErasure> {
   assertReadableName('stream', stream)
   assertNoTenant(options, 'erase deletes these events, whoever they belong to')
@@ -80,10 +79,13 @@ export async function eraseEvents(
   }
   assertOnItsOwn(db, 'events')
   const { done, events } = await erase(db, { begin, step }, options)
-  const check = events === 0 ? await checkName(db, 'stream', stream) : {}
-  if (check.warning)
-    log?.warn({ stream }, 'Erased no events, because this database has no such stream. Check the name')
-  return { done, events, ...check }
+  // offsets come from a stream, and no stream is ever deleted
+  if (events === 0 && offsets.length > 0 && (await checkName(db, 'stream', stream)).warning)
+    throw new MillraceError(
+      'NOT_FOUND',
+      `there is no stream "${stream}", so nothing was erased: check the name`,
+    )
+  return { done, events }
 }
 
 /** What an erasure is about. */

@@ -57,7 +57,7 @@ export interface Erasure {
 }
 
 /** The progress of erasing single events. `events` only counts those that the stream still had. */
-export type EventErasure = Omit<Erasure, 'webhooks'>
+export type EventErasure = Pick<Erasure, 'done' | 'events'>
 
 /** A page of tenants. */
 export interface TenantPage {

@@ -128,11 +128,8 @@ it('refuses bad offsets, a tenant and a transaction, and leaves other streams al
     () => world.db.transaction(({ drizzle: tx }) => orders.erase([offset!], { tx } as never)),
   ]
   for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'INVALID_INPUT' })
-  expect(await store.stream('unknown').erase([offset!])).toEqual({
-    done: true,
-    events: 0,
-    warning: expect.stringContaining('no stream "unknown"'),
-  })
+  await expect(store.stream('unknown').erase([offset!])).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  expect(await store.stream('unknown').erase([])).toEqual({ done: true, events: 0 })
   expect(await store.stream('millrace.webhooks').erase([offset!])).toEqual({ done: true, events: 0 })
   expect((await orders.read()).events).toHaveLength(1)
 })

@@ -32,16 +32,20 @@ function call(method: string, path: string, body?: string): Promise<Response> {
 }
 
 it.each([
-  ['POST', '/v1/streams/orders*/erase', '{"offsets":[99]}'],
-  ['DELETE', '/v1/streams/orders*/events?through=0', undefined],
-  ['DELETE', '/v1/queues/mails*/dead', undefined],
-  ['DELETE', '/v1/tenants/acme*', undefined],
-])('%s %s warns of a misspelled name, but not if there is nothing to delete', async (method, path, body) => {
-  const wrong = await call(method, path.replace('*', 'x'), body)
-  const right = await call(method, path.replace('*', ''), body)
+  ['DELETE', '/v1/streams/orders*/events?through=0'],
+  ['DELETE', '/v1/queues/mails*/dead'],
+  ['DELETE', '/v1/tenants/acme*'],
+])('%s %s warns of a misspelled name, but not if there is nothing to delete', async (method, path) => {
+  const wrong = await call(method, path.replace('*', 'x'))
+  const right = await call(method, path.replace('*', ''))
   expect([wrong.status, right.status]).toEqual([200, 200])
   expect(await wrong.json()).toMatchObject({ warning })
   expect(await right.json()).not.toHaveProperty('warning')
+})
+
+it('refuses to erase events of a misspelled stream, but not events that are gone', async () => {
+  const erase = (stream: string) => call('POST', `/v1/streams/${stream}/erase`, '{"offsets":[99]}')
+  expect([(await erase('ordres')).status, (await erase('orders')).status]).toEqual([404, 200])
 })
 
 it('logs a misspelled stream that is closed to agents', async () => {

@@ -2,7 +2,7 @@ import { eraseBody } from '../bodies.ts'
 import { boolean, integer, list, named, object, text } from '../json-schema.ts'
 import { ok, oneOrMore, type Routes } from './route.ts'
 
-const erasure = object({ done: boolean, events: integer, 'warning?': text })
+const erasure = object({ done: boolean, events: integer })
 
 export const eventRoutes = {
   'POST /v1/streams/:stream/events': {

@@ -79,7 +79,7 @@ export function erase({ db, ports, shutdown }: AppOptions): Handler<'POST /v1/st
   return async (c) => {
     const { offsets } = parseBody(eraseBody, await readJsonObject(c.req.raw))
     const events = { stream: c.req.param('stream'), offsets }
-    const erasure = await eraseEvents(db, events, { clock: ports.clock, signal: shutdown }, ports.log)
+    const erasure = await eraseEvents(db, events, { clock: ports.clock, signal: shutdown })
     return c.json(erasure, erasure.done ? 200 : 202)
   }
 }
