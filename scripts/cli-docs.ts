@@ -31,7 +31,7 @@ Most commands call the server at \`MILLRACE_URL\`, with the API key in \`MILLRAC
 The commands under [Database](#database) and [Deployments](#deployments) use \`DATABASE_URL\` instead.
 See [where commands find their settings](settings.md#where-commands-find-them).
 
-Write a list as \`--types a,b\`. Spaces inside an entry, semicolons, brackets and quotes become part of a name, so they get a warning.`
+Write a list as \`--types a,b\`. A JSON list or another separator is refused. A space becomes part of a name, so it gets a warning.`
 
 /** These commands keep the settings that you leave out. */
 const changing = new Set(['update', 'configure', 'retention'])

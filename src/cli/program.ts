@@ -15,7 +15,7 @@ import { addListen } from './listen/listen.ts'
 import { addMigrate } from './migrate.ts'
 import { packageVersion } from '../runtime/node/package-version.ts'
 import { addPublish } from './publish/publish.ts'
-import { warnOfRepeatedOptions } from './repeated-options.ts'
+import { checkRepeatedOptions } from './repeated-options.ts'
 import { addReseal } from './reseal.ts'
 import { addConsumers } from './consumers.ts'
 import { addRetention } from './retention.ts'
@@ -25,7 +25,7 @@ import { addSources } from './sources/sources.ts'
 import { hasColors, createStyle } from './style.ts'
 import { addTail } from './tail.ts'
 import { addTypes } from './types/types.ts'
-import { warnOfUnclearLists } from './unclear-lists.ts'
+import { checkLists } from './unclear-lists.ts'
 import { addVercelQueue } from './vercel-queue.ts'
 import { addWebhooks } from './webhooks.ts'
 import { addAgents } from './work/agents.ts'
@@ -63,7 +63,7 @@ export function createProgram(cli: Cli): Command {
     .helpOption('-h, --help', 'print help')
     .exitOverride()
     .hook('preAction', () => assertOneDatabaseIn(cli.io))
-    .hook('preAction', (_, command) => warnOfUnclearLists(command, cli.io))
+    .hook('preAction', (_, command) => checkLists(command, cli.io))
   dress(program, cli)
   program.commandsGroup('Run it:')
   addInit(program, cli)
@@ -104,7 +104,7 @@ export function createProgram(cli: Cli): Command {
   program.addHelpCommand(
     new Command('help').argument('[command]').description('print the help of a command').helpGroup('More:'),
   )
-  warnOfRepeatedOptions(program, cli.io)
+  checkRepeatedOptions(program, cli.io)
   return program.addHelpText('after', settingsHelp)
 }
 

@@ -2,25 +2,41 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Command } from 'commander'
 import type { Io } from './io.ts'
 import { createStyle } from './style.ts'
+import { usageError } from './usage-error.ts'
+
+/** These choose what a command acts on, so a second value was meant as well as the first. */
+const selectors: ReadonlySet<string> = new Set([
+  'tenant',
+  'key',
+  'stream',
+  'queue',
+  'type',
+  'state',
+  'problem',
+  'filter',
+])
 
 /**
- * Makes a command and its subcommands warn if a repeated option replaces an earlier value. They can't refuse it, because
- * scripts override their own defaults that way. The warning has no values, since they can be secrets.
+ * Makes a command and its subcommands refuse a second value of a selector. Any other option only warns, because
+ * scripts override their own defaults that way. No message has values, since they can be secrets.
  */
-export function warnOfRepeatedOptions(command: Command, io: Io): void {
+export function checkRepeatedOptions(command: Command, io: Io): void {
   const earlier = new Map<string, unknown>()
   for (const option of command.options) {
     const name = option.attributeName()
     command.on(`option:${option.name()}`, () => {
       const value: unknown = command.getOptionValue(name)
-      if (earlier.has(name) && !includes(value, earlier.get(name)))
+      const isReplaced = earlier.has(name) && !includes(value, earlier.get(name))
+      if (isReplaced && selectors.has(name))
+        throw usageError(`${option.long} takes one value: give it once, or run the command for each value`)
+      if (isReplaced)
         io.stderr.write(
           `${createStyle(io.stderr, io.env).yellow('warning')} ${option.long} replaces a value that was given before it. Only the last one counts\n`,
         )
       earlier.set(name, value)
     })
   }
-  for (const subcommand of command.commands) warnOfRepeatedOptions(subcommand, io)
+  for (const subcommand of command.commands) checkRepeatedOptions(subcommand, io)
 }
 
 /** Options that can be repeated add to a list or a map. */

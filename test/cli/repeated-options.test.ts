@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { run } from './support/run.ts'
 
 async function warningsOf(args: string): Promise<string[]> {
@@ -8,16 +8,25 @@ async function warningsOf(args: string): Promise<string[]> {
 }
 
 it.for([
-  ['webhooks list --problem late --problem dead', '--problem'],
-  ['webhooks list -s a --stream=b', '--stream'],
   ['retention orders --days 1 --days 2', '--days'],
   ['retention orders --keep-unread --no-keep-unread', '--no-keep-unread'],
-  ['webhooks update wh_1 --filter {"key":["a"]} --filter {"type":["b"]}', '--filter'],
   ['webhooks update wh_1 --secret-header a=one --secret-header a=two', '--secret-header'],
 ])('`%s` warns that a value is lost', async ([args, option]) => {
   expect(await warningsOf(args!)).toEqual([
     `warning ${option} replaces a value that was given before it. Only the last one counts`,
   ])
+})
+
+it.for([
+  ['webhooks list --problem late --problem dead', '--problem'],
+  ['webhooks list -s a --stream=b', '--stream'],
+  ['webhooks update wh_1 --filter {"key":["a"]} --filter {"type":["b"]}', '--filter'],
+  ['jobs cancel mail --tenant acme --tenant globex', '--tenant'],
+])('`%s` is refused before any request', async ([args, option]) => {
+  const fetch = vi.fn<typeof globalThis.fetch>()
+  const { code, err } = await run(args!.split(' '), { env: { MILLRACE_URL: 'http://server.test' }, fetch })
+  expect([code, err]).toEqual([2, expect.stringContaining(`${option} takes one value`)])
+  expect(fetch).not.toHaveBeenCalled()
 })
 
 it.for([

@@ -79,7 +79,13 @@ describe('the fields of a webhook', () => {
     expect(await client.webhooks.get(id)).toMatchObject(shown)
   })
 
-  it.each(['a b', 'a;b', 'a|b', '["a","b"]', '{a,b}'])('keep the list %s, with a warning', async (types) => {
+  it.each(['a;b', 'a|b', '["a","b"]', '{a,b}'])('refuse the list %s', async (types) => {
+    const args = ['webhooks', 'create', 'unclear', samples.url[1], '--types', types]
+    const { code, err } = await run(args, { env: envOf(server) })
+    expect([code, err]).toEqual([2, expect.stringContaining('--types takes a list such as a,b')])
+  })
+
+  it.each(['Order Placed', 'List[Order],b'])('keep the list %s, with a warning', async (types) => {
     const args = ['webhooks', 'create', 'unclear', samples.url[1], '--types', types, '--json']
     const { code, out, err } = await run(args, { env: envOf(server) })
     expect([code, JSON.parse(out).types.toSorted()]).toEqual([0, types.split(',').toSorted()])
