@@ -63,7 +63,7 @@ const mayImport = {
   keys: ['errors', 'names', 'schema', 'db', 'api', 'streams'],
   schedules: [...ground, 'streams', 'queues'],
   // receivers use it, also in browsers
-  signing: ['errors'],
+  signing: ['errors', 'json'],
   sealing: [...ground, 'streams', 'signing'],
   sending: [...ground, 'streams', 'signing', 'sealing'],
   engine: [...ground, 'streams', 'signing', 'sealing', 'sending'],

@@ -20,7 +20,7 @@ export function jsonLine(text: string): string {
   return text.replace(/[\r\n\t]+ */g, ' ')
 }
 
-/** A result for `--json`, on one line. Its `data` is written from its `dataText`, because parsing rounds long numbers. */
+/** A result for `--json`, on one line. Its `data` is written from its `dataText`, because parsing changes long numbers. */
 export function printableJson(result: object): string {
   const { data, ...rest } = result as { data?: unknown; dataText?: unknown }
   if (data === undefined || typeof rest.dataText !== 'string') return printable(JSON.stringify(result))

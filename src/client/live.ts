@@ -1,5 +1,6 @@
 // The entry point of `millrace/live`, for web pages. It has to stay very small.
 import { createBackoff } from '../base/ports/backoff.ts'
+import { parseData } from '../base/json/parse-data.ts'
 import { isHidden, onVisibility } from './visibility.ts'
 
 export type { LiveRun } from '../base/api/job.ts'
@@ -105,7 +106,7 @@ export function followStream<Data = unknown>(options: LiveOptions<Data>): () => 
     })
     source.addEventListener('message', ({ data, lastEventId }: MessageEvent<string>) => {
       position = Number(lastEventId)
-      onEvent(JSON.parse(data) as LiveEvent<Data>)
+      onEvent(parseData(data) as LiveEvent<Data>)
     })
     source.addEventListener('error', () => {
       again()

@@ -5,6 +5,7 @@ import { errorOfAnswer, type Answer } from './answer-error.ts'
 import { ownProblem } from './own-problem.ts'
 import type { ClientOptions } from './types.ts'
 import { parseUrl, pastedUrl } from '../base/errors/parse-url.ts'
+import { parseData } from '../base/json/parse-data.ts'
 
 /** A request to the server. */
 export interface ApiRequest {
@@ -90,7 +91,7 @@ export function segment(kind: string, name: string): string {
  */
 export function jsonOf<T>(answer: Answer): T {
   try {
-    return JSON.parse(answer.text) as T
+    return parseData(answer.text) as T
   } catch {
     throw errorOfAnswer(answer)
   }

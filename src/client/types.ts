@@ -80,7 +80,7 @@ export type ReadEvent<Events extends object = AnyEvents> = {
     key: string | null
     tenant: string | null
     data: Events[Type]
-    /** The data, byte for byte as it was published. JSON.parse rounds numbers above 2^53. */
+    /** The data, byte for byte as it was published. In `data`, an integer that JavaScript would round is a string. */
     dataText: string
     headers: Record<string, string> | null
     publishedAt: Date

@@ -30,7 +30,7 @@ it('describes a value after it was stored as JSON', () => {
     any: unknown
   }>()
   expectTypeOf<AsJson<[URL, undefined, 'a']>>().toEqualTypeOf<[string, null, 'a']>()
-  expectTypeOf<keyof AsJson<Map<string, number>>>().toBeNever()
+  expectTypeOf<AsJson<Map<string, number>>>().toBeNever()
   expectTypeOf<AsJson<bigint>>().toBeNever()
 })
 

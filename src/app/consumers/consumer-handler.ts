@@ -8,6 +8,7 @@ import { readEvent } from '../jobs/job-handler.ts'
 import type { RunEvent, Variables } from '../jobs/job-types.ts'
 import type { Declared, DeclaredJob } from '../lifecycle/declared.ts'
 import type { Opened } from '../lifecycle/platform.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 
 /** Like `handlerOf`, for the job of a consumer. Its events are checked like those of a job. */
 export function consumerHandlerOf(
@@ -26,7 +27,7 @@ export function consumerHandlerOf(
     const types = declared.streams.get(stream)?.events
     const events: RunEvent[] = []
     for (const { offset, type, key, tenant, publishedAt, headers, dataText } of stored) {
-      const data: unknown = JSON.parse(dataText)
+      const data = parseData(dataText)
       const found = { stream, offset, type, key, tenant, publishedAt, headers, data }
       // most events need no more, and the whole check would take as long as reading them
       const isReady = types?.has(type) === true && isCheckedText(dataText, headers)

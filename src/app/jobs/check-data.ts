@@ -36,7 +36,8 @@ export async function checkWritten<Item extends WithData>(
 /** Returns the data for a handler, which is the same whether the app or somebody else has written it. */
 export async function checkArrived(schema: StandardSchema, { data, headers }: WithData): Promise<Checked> {
   const stamp = headers?.[checkedHeader]
-  if (stamp === stampOf(data)) return { data }
+  // unlike `stampOf`, this refuses nothing: `1e999` is for the schema to judge
+  if (stamp === checksum(JSON.stringify(data) ?? '')) return { data }
   if (data === null && stamp === stampOf(undefined)) return { data: undefined }
   let checked = await validate(schema, data)
   // JSON has no other way to say "no data", as a cron does

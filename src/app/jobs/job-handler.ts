@@ -3,6 +3,7 @@ import { versionOf } from '../../work/jobs/deployment.ts'
 import { eventOf } from '../../work/jobs/event-of.ts'
 import type { JobHandler } from '../../work/jobs/local-job.ts'
 import { consoleJobLog, consoleLog } from '../../base/ports/console-log.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import { withoutCredentials } from '../../work/steps/saved-error.ts'
 import type { ClaimedMessage } from '../../work/queues/message.ts'
 import { failureHeaders } from '../../work/queues/run-headers.ts'
@@ -52,7 +53,7 @@ export function handlerOf(
     (async (context, { id, key }) => {
       // like the handler, it never sees a run that was sent to a job which only events may start (I4)
       if (job.needsEvent && eventOf(context.message) === undefined) return
-      const { run, data } = JSON.parse(context.message.dataText) as Ending
+      const { run, data } = parseData(context.message.dataText) as Ending
       const arrived = await readingOf(context).catch(() => undefined)
       const isDataValid = arrived !== undefined && !('refused' in arrived)
       const given = isDataValid ? arrived : unchecked({ ...context.message, key }, data)
@@ -128,7 +129,7 @@ async function read(
   declared: Declared,
   message: ClaimedMessage,
 ): Promise<Arrived | Refused> {
-  const parsed: unknown = JSON.parse(message.dataText)
+  const parsed = parseData(message.dataText)
   const stored = onEnd === undefined ? parsed : (parsed as Ending).data
   const found = eventOf(message)
   if (found === undefined && needsEvent)

@@ -23,13 +23,14 @@ import type { Runtime } from '../lifecycle/runtime.ts'
 import { streamToken } from './links.ts'
 import { publishingByHand } from './publish-by-hand.ts'
 import type { AppStream, EventSelection } from './stream-types.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 
 type Handle = StreamHandle<EventMap>
 
 /** The handle of a stream, whether it is declared or not. */
 export function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
   const { name, decode } = declared
-  const codec = decode && { ...jsonCodec, decode: (text: string) => decode(JSON.parse(text)) }
+  const codec = decode && { ...jsonCodec, decode: (text: string) => decode(parseData(text)) }
   function handleOf({ store }: Opened): Handle {
     const stream = store.stream(name, { codec })
     return {

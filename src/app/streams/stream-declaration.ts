@@ -4,6 +4,7 @@ import { describeSchema } from '../../events/event-types/describe-schema.ts'
 import { jsonOf } from '../../events/event-types/event-types-handle.ts'
 import type { EventTypeDeclaration, StreamDeclaration } from '../../work/jobs/declarations.ts'
 import type { Log } from '../../base/ports/ports.ts'
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { chatRulesOf, textsOf } from '../../webhooks/sending/formats/chat-rules.ts'
 import type { DeclaredStream } from '../lifecycle/declared.ts'
 import type { DescribedEvent } from './stream-types.ts'
@@ -48,7 +49,7 @@ async function storedJson({ schema, example }: DescribedEvent, warn: Warn): Prom
   try {
     return await jsonOf({
       schema: JSON.parse(stored.schema ?? 'null'),
-      example: JSON.parse(JSON.stringify(example)),
+      example: JSON.parse(jsonTextOf(example, 'example')),
     })
   } catch (error) {
     warn(describeError(error))

@@ -1,4 +1,5 @@
 import { describeError } from '../../base/errors/describe-error.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import { keptHeaders } from '../../webhooks/sending/answer-headers.ts'
 import type { SendAnswer, Sender } from '../../webhooks/sending/sender.ts'
 
@@ -65,7 +66,7 @@ export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond 
 
 function payloadOf(body: string): unknown {
   try {
-    return JSON.parse(body)
+    return parseData(body)
   } catch {
     return undefined
   }

@@ -7,8 +7,8 @@ type Opaque = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp | Ar
 type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json }
 
 /**
- * The type of a value after it was stored as JSON: a `Date` is a string, methods are gone, and a `Map` is empty. A
- * `bigint` can't be stored, so it is `never`.
+ * The type of a value after it was stored as JSON: a `Date` is a string, and methods are gone. A `bigint`, a `Map`
+ * and the like can't be stored, so they are `never`.
  */
 export type AsJson<Value> = unknown extends Value
   ? Value
@@ -18,13 +18,11 @@ export type AsJson<Value> = unknown extends Value
       ? AsJson<Stored>
       : Value extends Omitted
         ? undefined
-        : Value extends bigint
+        : Value extends bigint | Opaque
           ? never
-          : Value extends Opaque
-            ? Record<never, never>
-            : Value extends readonly unknown[]
-              ? { [Place in keyof Value]: Item<Value[Place]> }
-              : { [Key in keyof Value as Kept<Key, Value[Key]>]: AsJson<Value[Key]> }
+          : Value extends readonly unknown[]
+            ? { [Place in keyof Value]: Item<Value[Place]> }
+            : { [Key in keyof Value as Kept<Key, Value[Key]>]: AsJson<Value[Key]> }
 
 type Item<Value> = Value extends Omitted ? null : AsJson<Value>
 

@@ -1,5 +1,7 @@
 import { describeError } from '../../base/errors/describe-error.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { parseData } from '../../base/json/parse-data.ts'
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import type { StoredEvent } from './event.ts'
 
 /** Turns the data of a stream's events into JSON text, and back. */
@@ -9,14 +11,10 @@ export interface Codec {
   decode(text: string, type: string): unknown
 }
 
-/** Plain JSON: JSON.stringify and JSON.parse. */
+/** Plain JSON. It refuses values that JSON would empty, and reads an integer that would be rounded as a string. */
 export const jsonCodec: Codec = {
-  encode(data) {
-    const text = JSON.stringify(data)
-    if (text === undefined) throw new TypeError('the value is not JSON-serializable')
-    return text
-  },
-  decode: (text) => JSON.parse(text),
+  encode: (data) => jsonTextOf(data, 'data'),
+  decode: parseData,
 }
 
 /**

@@ -8,6 +8,7 @@ import { arraySlices, objectSlices } from '../../base/json/slices.ts'
 import type { NewMessage } from '../../work/queues/message.ts'
 import type { RunMessage } from '../../work/queues/send-arguments.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import type { MessageChange } from '../../work/queues/update-message.ts'
 import { maxDataBytes, toObject } from './body.ts'
 import { headersOf } from './publish-body.ts'
@@ -71,7 +72,8 @@ export interface RunBody {
 export function parseRun(body: string): RunBody {
   const { data, tenant, unchecked = false, ...fields } = parseBody(newRunBody, toObject(body))
   const { dataText, ...options } = messageOf({ ...fields, data }, body, '')
-  return { options: { ...options, tenant }, data, dataText: dataText || 'null', unchecked }
+  const exact = dataText ? parseData(dataText) : undefined
+  return { options: { ...options, tenant }, data: exact, dataText: dataText || 'null', unchecked }
 }
 
 /** @param at the prefix for field names in errors: '' for a single message, `[3].` for the fourth of many */

@@ -1,5 +1,6 @@
 import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
+import { assertNoError } from '../../base/errors/returned-error.ts'
 import { parseWebhook } from './verify.ts'
 
 /** A message that a queue sends to its target. */
@@ -75,6 +76,7 @@ export function createQueueHandler<Data = unknown>(
 }
 
 function answerTo(returned: PushedOutcome): Response {
+  assertNoError(returned, 'the result of the handler')
   // any other return value means that the message is done
   if (returned.outcome === 'fail')
     return stated(422, { outcome: 'fail', reason: describeWithCauses(returned.reason) })

@@ -1,4 +1,5 @@
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import { decodeBase64 } from './base64.ts'
 import { challengeAnswer } from './challenge.ts'
 import { badSecret, parseVerifyingSecret, type VerifyingKey } from './secrets.ts'
@@ -231,9 +232,7 @@ async function importKey(parsed: VerifyingKey): Promise<ImportedKey> {
 
 function parseBody(body: string | Uint8Array): unknown {
   try {
-    return JSON.parse(
-      typeof body === 'string' ? body : new TextDecoder('utf-8', { fatal: true }).decode(body),
-    )
+    return parseData(typeof body === 'string' ? body : new TextDecoder('utf-8', { fatal: true }).decode(body))
   } catch (cause) {
     throw new MillraceError('INVALID_JSON', 'the body of the webhook is not valid JSON', { cause })
   }

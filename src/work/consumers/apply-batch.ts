@@ -12,6 +12,7 @@ import { executorFor, type TxOption } from '../../postgres/db/port.ts'
 import { sqlStateOf } from '../../postgres/db/sql-state.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { JobCode, RunHost } from '../steps/job-code.ts'
+import { assertSuccess } from '../steps/assert-success.ts'
 import { SlotWaits } from '../steps/slots.ts'
 import { StepAttempt } from '../steps/step-attempt.ts'
 import { noTransaction, planTransaction } from '../steps/transaction-plan.ts'
@@ -62,7 +63,7 @@ export async function applyBatch(parts: BatchParts, batch: Batch, work: BatchWor
   const plan = planTransaction({ code, host, marksItself: true }, client, async (tx) => {
     if (!(await beginBatch(executorOf(tx), name, batch, attempt.mark).catch(explainBeginning))) return false
     if (attempt.isOver) throw attempt.signal.reason
-    await work(tx, attempt.signal)
+    assertSuccess(await work(tx, attempt.signal), 'the result of the handler')
     return true
   })
   async function end(tx: unknown): Promise<void> {

@@ -7,6 +7,7 @@ import type { Outcome } from '../queues/work/outcome.ts'
 import { chooseOptions, chooseTimeoutMs, type CallParts } from './choose.ts'
 import { eventOf, type OfferedEvent } from './event-of.ts'
 import type { JobContext, JobHandler, LocalJob } from './local-job.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 
 /**
  * Makes a job's handler wait until a run has its options. A run lacks them if `runOptions` has failed and somebody has
@@ -22,7 +23,7 @@ export function decidingFirst(
     const isUndecided = headers?.[undecidedHeader] !== undefined && headers[failureHeaders.id] === undefined
     const event = isUndecided ? eventOf(message) : undefined
     if (event === undefined) return handler(message, context)
-    return decide(job, { ...event, data: JSON.parse(message.dataText) }, message, context, ports)
+    return decide(job, { ...event, data: parseData(message.dataText) }, message, context, ports)
   }
 }
 

@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 
 /** Events of one trigger. Those of small tenants may come first, the others in order. */
 export interface OfferedPage {
@@ -42,5 +43,5 @@ export async function offerEvents(
     sql`select case when ${belongsToEnvironment(db)} and not (${unless})
       then ${qualified(db, 'offer_events')}(${JSON.stringify(Object.fromEntries(routings))}::text::jsonb) end as offer`,
   )
-  return row?.offer ? (JSON.parse(row.offer) as Offer) : { jobs: [], more: false, streamIds: [] }
+  return row?.offer ? (parseData(row.offer) as Offer) : { jobs: [], more: false, streamIds: [] }
 }

@@ -1,3 +1,4 @@
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { failureHeader } from './failure.ts'
 
 /** The attributes of a bus message, as every version of the bus has them. */
@@ -19,7 +20,7 @@ export function encodeAttributes(from: Partial<BusAttributes> | undefined): Reco
   if (from?.correlationId !== undefined) headers.correlationId = from.correlationId
   for (const name of ['attributes', 'stickyAttributes'] as const) {
     const map = from?.[name] ?? {}
-    if (Object.keys(map).length > 0) headers[name] = JSON.stringify(map)
+    if (Object.keys(map).length > 0) headers[name] = jsonTextOf(map, name)
   }
   return Object.keys(headers).length > 0 ? headers : null
 }

@@ -8,6 +8,7 @@ import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import { claimOrWait, type ClaimWaitParts, type WaitingClaimOptions } from './claim-or-wait.ts'
 import {
   listDeadLetters,
@@ -376,6 +377,6 @@ function encode<Given extends { data?: unknown }>(
  */
 function decode<Data, Stored extends { dataText: string }>(stored: Stored): Stored & { data: Data } {
   const decoded = stored as Stored & { data: Data }
-  decoded.data = JSON.parse(stored.dataText) as Data
+  decoded.data = parseData(stored.dataText) as Data
   return decoded
 }

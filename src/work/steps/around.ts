@@ -2,6 +2,7 @@ import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { asFinal, giveUp, isFinal } from './give-up.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 
 /** An attempt of a job's handler, or of one of its steps. */
 export interface Attempt {
@@ -57,7 +58,7 @@ function attemptOf(parts: AttemptParts, hasFailedForGood: () => boolean, isFree:
   return {
     ...{ job, id: message.id, tenant: message.headers?.[tenantHeader] ?? null, step, attempt },
     get data() {
-      return JSON.parse(message.dataText) as unknown
+      return parseData(message.dataText)
     },
     get isLast() {
       return !isInterrupted() && (hasFailedForGood() || !parts.hasAttemptsLeft())

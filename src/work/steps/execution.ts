@@ -23,6 +23,8 @@ import { maxNumberedLength, StepNames } from './step-names.ts'
 import { StepPlaces } from './step-places.ts'
 import type { Plan, WorkPlan } from './plan.ts'
 import { StepPromise } from './step-promise.ts'
+import type { Traps } from './traps.ts'
+import { UnawaitedSteps } from './unawaited-steps.ts'
 
 /** How an attempt of a run ends, for its steps, its record and `around`. */
 export type Ending =
@@ -40,17 +42,9 @@ export interface ExecutionParts
     Omit<JournalParts, 'signal' | 'onChange'>,
     Pick<
       Stage,
-      | 'job'
-      | 'host'
-      | 'isOnce'
-      | 'around'
-      | 'traps'
-      | 'record'
-      | 'unstored'
-      | 'onAttempt'
-      | 'onFailed'
-      | 'inOwnContext'
+      'job' | 'host' | 'isOnce' | 'around' | 'record' | 'unstored' | 'onAttempt' | 'onFailed' | 'inOwnContext'
     > {
+  traps: Traps
   /**
    * A statement has shown that the run was cancelled, or that another worker has it.
    *
@@ -69,6 +63,8 @@ interface Open extends Reached {
   inContext: InContext | undefined
   /** Its time has come by the local clock, and the database was asked. */
   wasDue: boolean
+  /** See {@link UnawaitedSteps.stretch}. */
+  stretch: number
 }
 
 /** Progress gets a statement of its own at most this often. */
@@ -77,6 +73,8 @@ const progressMs = 1000
 const replayMs = 0.1
 /** A run with fewer steps is always parked, because its replay costs next to nothing. */
 const minStepsToStay = 20
+const notAwaited =
+  'the handler has returned without awaiting it. Await each step, and write for…of or await Promise.all(list.map(…)) in place of forEach'
 
 /**
  * Drives the steps of a run while a worker holds its message. It works in turns, and between two turns the job's code runs
@@ -96,6 +94,7 @@ export class Execution {
   readonly #places: StepPlaces | undefined
   readonly #names = new StepNames()
   readonly #open = new Map<string, Open>()
+  readonly #unawaited = new UnawaitedSteps<Open>()
   readonly #order = new BranchOrder({
     awaitsStep: () => this.#awaitsStep(),
     isSaved: (name) => this.replay.knows(name),
@@ -124,7 +123,7 @@ export class Execution {
   #hasEnded = false
 
   constructor(parts: ExecutionParts) {
-    const { job, host, message, ports, save, startedAt, around, traps } = parts
+    const { job, host, message, ports, save, startedAt, around } = parts
     const onChange = (): void => void (this.#isTurnDue || this.#turn())
     const journal = new Journal({ message, ports, save, startedAt, signal: host.signal, onChange })
     this.#parts = parts
@@ -136,7 +135,6 @@ export class Execution {
       ports,
       journal,
       around,
-      traps,
       isOnce: parts.isOnce,
       inOwnContext: parts.inOwnContext,
       record: parts.record,
@@ -168,7 +166,10 @@ export class Execution {
   /** The code has called a method of `step`. */
   reach(given: string, planOf: () => Plan): Promise<unknown> {
     const name = this.#names.next(given)
-    const promise = new StepPromise(this.#places === undefined ? this.#takeTurn : () => this.#onAwaited(name))
+    const promise = new StepPromise(
+      this.#places === undefined ? this.#takeTurn : () => this.#onAwaited(name),
+      this.#unawaited.endStretch,
+    )
     this.#warnIfParked()
     this.#failures?.noteAction()
     const outer = enclosingAttempt(this.#parts.message)
@@ -197,6 +198,7 @@ export class Execution {
         promise,
         inContext: undefined,
         wasDue: false,
+        stretch: this.#unawaited.stretch,
       }
       // a signal's name says whose it is
       const saved = plan.kind === 'signal' ? undefined : this.#journal.entryOf(step)
@@ -228,6 +230,10 @@ export class Execution {
     this.#failures?.noteAction()
     if (this.#ending === undefined && ending.how === 'threw' && this.#failures?.judge(ending.error))
       this.#ending = { ...ending, error: asFinal(ending.error) }
+    if (this.#ending === undefined && ending.how === 'returned') {
+      const cutOff = this.#unawaited.noteReturn(this.#open.values())
+      if (cutOff !== undefined) this.#fail(cutOff.name, notAwaited)
+    }
     this.#ending ??= ending
     if (ending.how === 'threw') this.#withdrawSteps()
     if (this.#parts.around === undefined) this.#turn()
@@ -327,7 +333,12 @@ export class Execution {
   readonly #takeTurn = (): void => {
     if (this.#isTurnDue) return
     this.#isTurnDue = true
-    this.#parts.inOwnContext(() => soon(() => this.#turn()))
+    this.#parts.inOwnContext(() =>
+      soon(() => {
+        this.#unawaited.endStretch()
+        this.#turn()
+      }),
+    )
   }
 
   #turn(): void {
@@ -346,7 +357,22 @@ export class Execution {
     }
     if (journal.isUrgent || journal.hasWrites || this.#isProgressDue()) void journal.flush()
     else if (isIdle && this.#ending !== undefined)
-      this.#end(this.#ending.how === 'returned' && this.#owesStep() ? { how: 'yielded' } : this.#ending)
+      this.#end(this.#ending.how === 'returned' ? this.#afterReturn(this.#ending) : this.#ending)
+  }
+
+  /** A run only succeeds if the steps that its code has forgotten have succeeded. */
+  #afterReturn(ending: Ending): Ending {
+    if (this.#owesStep()) return { how: 'yielded' }
+    const undone = this.#unawaited.forgotten.find(
+      (step) => this.#journal.entryOf(step)?.state !== 'succeeded',
+    )
+    if (undone === undefined) return ending
+    if (this.#isYielding) return { how: 'yielded' }
+    const why = this.#journal.entryOf(undone)?.error
+    return {
+      how: 'threw',
+      error: stepFailed(undone.name, why ? `${notAwaited}. It has failed: ${why}` : notAwaited),
+    }
   }
 
   #owesStep(): boolean {
@@ -366,6 +392,7 @@ export class Execution {
     this.#seen = Math.max(this.#seen, position)
     if (entry.state === 'failed') {
       this.#seenFailure = Math.max(this.#seenFailure, position)
+      this.#unawaited.noteFailure(step)
       if ('wait' in step.plan && step.plan.job !== undefined)
         (this.#failedJobs ??= new Set()).add(step.plan.job)
     }

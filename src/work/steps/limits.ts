@@ -2,6 +2,8 @@ import { isLongerThan } from '../../base/errors/text.ts'
 import { MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { assertJsonText, maxJsonDepth } from '../../base/json/scan.ts'
+import { parseData } from '../../base/json/parse-data.ts'
+import { assertSuccess } from './assert-success.ts'
 
 /** The limits of a run (R10). `signal_run.sql` has the first two as well, and the functions for fan-outs have `bytes`. */
 export const runLimits = {
@@ -32,9 +34,10 @@ export function savedText(
   value: unknown,
   field: string,
   maxBytes: number = runLimits.resultBytes,
+  spared?: 'Error',
 ): string | null {
   if (value === undefined) return null
-  const text = jsonTextOf(value, field)
+  const text = jsonTextOf(value, field, spared)
   if (isLongerThan(text, maxBytes)) throw tooLarge(field, maxBytes)
   // Postgres would reject the whole statement, with the results of other runs
   if (text.length > maxJsonDepth) assertJsonText(text, field)
@@ -43,8 +46,10 @@ export function savedText(
 
 /** {@link savedText} for what a function has returned, which is often a library's answer that nobody needs. */
 export function resultText(result: unknown, field: string): string | null {
+  assertSuccess(result, field)
   try {
-    return savedText(result, field)
+    // the work is done, and a field such as `error` only reports on it
+    return savedText(result, field, runLimits.resultBytes, 'Error')
   } catch (error) {
     const { code, message, details } = error as MillraceError
     throw new MillraceError(code, `${message}. Return nothing, or only the values that you need`, { details })
@@ -53,5 +58,5 @@ export function resultText(result: unknown, field: string): string | null {
 
 /** The reverse of {@link savedText}. */
 export function savedValue(text: string | null): unknown {
-  return text === null ? undefined : JSON.parse(text)
+  return text === null ? undefined : parseData(text)
 }

@@ -21,7 +21,6 @@ import type { SaveAnswer, StepWrite } from './save-steps.ts'
 import { errorText } from './saved-error.ts'
 import type { StepAttempt } from './step-attempt.ts'
 import type { Checkpoint, WaitPlan, WorkPlan } from './plan.ts'
-import type { Traps } from './traps.ts'
 
 /** A step that the code has reached. */
 export interface Reached {
@@ -44,7 +43,6 @@ export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   isOnce: boolean
   journal: Journal
   around: Around | undefined
-  traps: Traps
   /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
   inOwnContext: InContext
   /** What is added to it is stored no later than the next write to the journal. */
@@ -197,7 +195,6 @@ function textOf(stage: Stage, step: Reached, result: unknown): string | null {
   try {
     const text = resultText(result, 'result')
     stage.journal.count(step.name, text)
-    stage.traps.checkResult(result, stage.message, step.name)
     return text
   } catch (error) {
     stage.refuse(step, error)

@@ -225,10 +225,9 @@ class RunAttempt implements RunContext, Caller {
   /** Keeps the result. If that can't be saved, the run fails. */
   #checkResult(ending: Ending): Ending {
     if (ending.how !== 'returned') return ending
-    const { code, traps, startedAt } = this.#parts
+    const { code, startedAt } = this.#parts
     try {
       const text = resultText(ending.value, 'the result of the job')
-      traps.checkResult(ending.value, this.message)
       this.#result = shortLived({ text, durationMs: code.ports.clock.now() - startedAt })
       return ending
     } catch (error) {

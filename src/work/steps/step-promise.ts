@@ -13,6 +13,8 @@ const spent = new WeakSet<object>()
 export class StepPromise extends Promise<unknown> {
   readonly #settlers: readonly ((value: unknown) => void)[]
   readonly #onAwaited: () => void
+  readonly #onCombinedLate: () => void
+  #isSettled = false
   /** Those who wait for it whatever other steps do. */
   #waiters = 0
   /** Those of the waiters who only catch its error. */
@@ -29,11 +31,13 @@ export class StepPromise extends Promise<unknown> {
     })
   }
 
-  constructor(onAwaited: () => void) {
+  /** @param onCombinedLate it has joined `Promise.race` or its kin after it had settled, so it may win at once */
+  constructor(onAwaited: () => void, onCombinedLate: () => void) {
     let settlers: ((value: unknown) => void)[] = []
     super((...given) => void (settlers = given))
     this.#settlers = settlers
     this.#onAwaited = onAwaited
+    this.#onCombinedLate = onCombinedLate
   }
 
   get isAwaited(): boolean {
@@ -41,7 +45,17 @@ export class StepPromise extends Promise<unknown> {
   }
 
   get isResultAwaited(): boolean {
-    return this.#waiters > this.#catchers || this.#combined.length > 0
+    return this.hasContinuation || this.#combined.length > 0
+  }
+
+  /** Whether code goes on with its result, after `await` or in `then`. */
+  get hasContinuation(): boolean {
+    return this.#waiters > this.#catchers
+  }
+
+  /** Whether nobody would learn of its failure. */
+  get isIgnored(): boolean {
+    return this.#waiters === 0 && this.#combined.length === 0
   }
 
   // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
@@ -50,6 +64,7 @@ export class StepPromise extends Promise<unknown> {
       this.#combined.push([onValue, onError])
       // the read before this call, and the one in it
       this.#waiters -= 2
+      if (this.#isSettled) this.#onCombinedLate()
     }
     if (!onValue) this.#catchers++
     const next = super.then<A, B>(onValue as () => A, onError as () => B)
@@ -65,11 +80,14 @@ export class StepPromise extends Promise<unknown> {
   fail<Reason>(error: Reason): Reason {
     // the code may only await it after other steps, and that must not end the process
     this.catch(() => {})
+    this.#waiters--
+    this.#catchers--
     this.#settle(1, error)
     return error
   }
 
   #settle(how: 0 | 1, value: unknown): void {
+    this.#isSettled = true
     for (const callbacks of this.#combined) spent.add(callbacks[how])
     this.#settlers[how]!(value)
   }

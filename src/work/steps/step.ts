@@ -109,7 +109,7 @@ export interface Step {
   /**
    * Runs `work` at least once, then saves its result and returns it as JSON.
    *
-   * - The result is JSON, even the first time: a `Date` becomes a string, and a `Map` an empty object.
+   * - The result is JSON, even the first time: a `Date` becomes a string. A `Map` or a promise inside it fails the run.
    * - Don't wrap a step in a limiter or lock that runs share: a step that waits or retries never releases it. The
    *   log warns of a run that then gets no further for 30 seconds, or times out.
    * - With the limiter inside `work`, waiting for it counts towards `timeoutMs`, and `app.close` waits too. Begin

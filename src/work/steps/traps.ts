@@ -1,4 +1,3 @@
-import { isObject } from '../../base/json/is-object.ts'
 import { Alarm } from '../../base/ports/alarm.ts'
 import { runFacts } from '../queues/log-facts.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
@@ -8,8 +7,6 @@ import type { JobCode } from './job-code.ts'
 const quietMs = 600_000
 /** How long a run may await something other than a step before that is reported. */
 const stalledMs = 30_000
-const outcomes = new Set<unknown>(['retry', 'fail', 'return'])
-const outcomeFields = new Set(['outcome', 'delayMs', 'atLeastMs', 'error', 'reason'])
 
 /** Of any job, because jobs may share a limiter. Until then, no run can have left a place taken. */
 let wasAnySuspended = false
@@ -23,19 +20,6 @@ export class Traps {
 
   constructor(code: Pick<JobCode, 'name' | 'ports'>) {
     this.#code = code
-  }
-
-  /** For what a handler or a step has returned. */
-  checkResult(value: unknown, run: ClaimedMessage, step?: string): void {
-    if (!isObject(value)) return
-    if (value instanceof Error)
-      this.#warn(run, { step }, 'A job returned an error, which counts as a success: throw it instead')
-    else if (outcomes.has(value.outcome) && Object.keys(value).every((key) => outcomeFields.has(key)))
-      this.#warn(
-        run,
-        { step, outcome: value.outcome },
-        "A job returned the outcome of a queue's worker, which counts as a success: throw an error to retry, retryAfter(ms, reason) to choose the time, or giveUp(reason) to fail",
-      )
   }
 
   /** @param steps the waits of a run that has succeeded which its code didn't reach */

@@ -16,8 +16,11 @@ afterAll(() => {
 })
 
 /** A message as Millrace sends it. */
-async function messageTo(url: string, to: string): Promise<Request> {
-  const body = JSON.stringify({ id: 1, queue: 'emails', attempt: 1, sentAt: new Date(), data: { to } })
+function messageTo(url: string, to: string): Promise<Request> {
+  return signed(url, JSON.stringify({ id: 1, queue: 'emails', attempt: 1, sentAt: new Date(), data: { to } }))
+}
+
+async function signed(url: string, body: string): Promise<Request> {
   const timestamp = Math.floor(Date.now() / 1000)
   const signer = await createSigner([secret])
   const headers = {
@@ -38,6 +41,23 @@ describe('the handler of a queue as an example', () => {
       const { error } = (await answer.json()) as { error: string }
       expect(error).toMatch(/set the environment variable .*npx millrace queues configure/)
     }
+  })
+
+  it('asks for a retry if the function returns an error', async () => {
+    const handle = createQueueHandler(secret, () => new Error('declined'))
+    expect(await (await handle(await messageTo('https://app.example/', 'a@b.c'))).json()).toEqual({
+      outcome: 'retry',
+      error: expect.stringContaining('throw it instead'),
+    })
+  })
+
+  it('S9: gives the function a long id as a string', async () => {
+    const handler = vi.fn<(message: object) => void>()
+    await createQueueHandler(
+      secret,
+      handler,
+    )(await signed('https://app.example/', '{"data":9007199254740993}'))
+    expect(handler.mock.calls[0][0]).toMatchObject({ data: '9007199254740993' })
   })
 
   it('for Next.js takes what is signed', async () => {

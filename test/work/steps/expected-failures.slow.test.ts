@@ -38,7 +38,6 @@ describe.each(Object.entries(ways))('in %s', (_, start) => {
     const { app, logged } = open({}, error)
     const job = app.job(uniqueName(), { backoff: { baseMs: 0 } }, async ({ step, attempt }) => {
       if (attempt === 1) throw new Error('not yet')
-      await step.run('check', () => new Error('returned'))
       await step.run('charge', () => Promise.reject(new Error('declined')), { maxAttempts: 1 })
     })
     await start(app)
@@ -47,9 +46,6 @@ describe.each(Object.entries(ways))('in %s', (_, start) => {
 
     const facts = { job: job.name, run: id, tenant: 'acme', attempt: 1 }
     expect(logged('The handler of a run failed')).toMatchObject([{ ...facts, queue: job.name, message: id }])
-    expect(logged('A job returned an error, which counts as a success: throw it instead')).toMatchObject([
-      { ...facts, attempt: 2, step: 'check' },
-    ])
     expect(logged('A step failed')).toMatchObject([{ ...facts, step: 'charge' }])
     expect(error.mock.calls).toMatchObject([
       [{ ...facts, attempt: expect.any(Number), step: 'charge' }, 'A run has failed'],

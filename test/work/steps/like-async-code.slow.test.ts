@@ -309,22 +309,6 @@ describeBothWays((open) => {
     expect([(await until(job, await job.send())).state, starts]).toEqual(['succeeded', 1])
   })
 
-  it("warns once if a job or a step returns a worker's outcome or an error, and keeps that result", async () => {
-    const { app, start, until, warnings } = open()
-    const job = app.job(uniqueName(), {}, async ({ step }) => {
-      await step.run('fine', () => ({ outcome: 'fail', score: 3 }))
-      await step.run('unthrown', () => giveUp('no'))
-      return { outcome: 'retry', delayMs: 5 }
-    })
-    await start()
-    for (const run of [await job.send(), await job.send()])
-      expect(await until(job, run)).toMatchObject({ state: 'succeeded', result: { outcome: 'retry' } })
-    expect(warnings).toMatchObject([
-      [{ job: job.name, step: 'unthrown' }, expect.stringContaining('throw it instead')],
-      [{ job: job.name, outcome: 'retry' }, expect.stringContaining('throw an error to retry')],
-    ])
-  })
-
   it('names a limiter that a waiting run has left taken, when the next run times out', async () => {
     const { app, start, until, warnings } = open()
     const inTurn = createTurns()

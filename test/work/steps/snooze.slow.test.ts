@@ -121,7 +121,7 @@ it('R29, Q8: a step that snoozes does not forgive the crashes of a parallel step
   const { app } = open()
   const stored = `select m.lapses from millrace.messages m join millrace.steps s on s.run_id = m.id where m.id = $1`
   const job = app.job(uniqueName(), {}, async ({ step, id }): Promise<unknown> => {
-    void step.run('poll', () => Promise.reject(snooze(3_600_000)))
+    step.run('poll', () => Promise.reject(snooze(3_600_000))).catch(() => {})
     return step.run('suspect', async () => {
       await vi.waitUntil(async () => (await shop.query(stored, [id])).length > 0, 30_000)
       return shop.query(stored, [id])

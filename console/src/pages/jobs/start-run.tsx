@@ -11,6 +11,7 @@ import { linkToRun } from '../../parts/link-to-run.ts'
 import { Notice } from '../../parts/notice.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
+import { unrounded } from '../../parts/unrounded.ts'
 
 const descriptions = {
   schema: 'JSON for the job’s schema; empty means null',
@@ -43,7 +44,7 @@ function StartForm(props: { job: string; input: keyof typeof descriptions; close
     async mutationFn(given: FormData) {
       const { text, json } = formValues(given)
       const id = await client.job(job).start({
-        data: json('data'),
+        data: unrounded(json('data'), 'data'),
         key: text('key') || undefined,
         tenant: text('tenant') || undefined,
         unchecked: given.has('unchecked'),

@@ -1,7 +1,6 @@
 import { Autocomplete, Button, Checkbox, Modal, Textarea } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
-import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { DialogForm } from '../../parts/dialog-form.tsx'
@@ -12,6 +11,7 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
 import { refuse } from './refusals.ts'
 import { RetryFromStep } from './retry-from-step.tsx'
+import { unrounded } from '../../parts/unrounded.ts'
 
 /** What can be done with a run in its state. */
 export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
@@ -117,18 +117,11 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
   )
 }
 
-function isRounded(value: unknown): boolean {
-  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER
-  return value instanceof Object && Object.values(value).some(isRounded)
-}
-
 function SignalForm({ run, awaited, close }: { run: Run; awaited: string[]; close: () => void }): ReactNode {
   const { mutate, isPending, error } = useMutation({
     async mutationFn(given: FormData) {
       const { text, json } = formValues(given)
-      const value = json('value')
-      if (isRounded(value))
-        throw invalidInput('value', 'has a number that JavaScript may round: write it as a string')
+      const value = unrounded(json('value'), 'value')
       const outcome = await client.job(run.job).signal(run.id, text('name'), value)
       if (outcome !== 'accepted') refuse(outcome)
       say('Signal sent.')

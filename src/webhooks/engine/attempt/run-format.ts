@@ -1,4 +1,5 @@
 import type { Clock } from '../../../base/ports/ports.ts'
+import { parseData } from '../../../base/json/parse-data.ts'
 import type { StoredEvent } from '../../../events/streams/event.ts'
 import type { Sealer } from '../../sealing/seal.ts'
 import { openSecrets } from '../../sealing/stored-secret.ts'
@@ -126,7 +127,7 @@ function inputOf(
     event: {
       id,
       type: event.type,
-      data: JSON.parse(event.dataText),
+      data: parseData(event.dataText),
       dataText: event.dataText,
       key: event.key,
       tenant: event.tenant,

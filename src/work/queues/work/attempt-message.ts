@@ -4,6 +4,7 @@ import { describeWithCauses, loggable } from '../../../base/errors/describe-erro
 import { endsWithin } from '../../../base/ports/deadline.ts'
 import { aborted } from '../../../base/ports/sleep.ts'
 import { inSpan, isTracing, validTraceparent } from '../../../base/ports/tracing.ts'
+import { assertNoError } from '../../../base/errors/returned-error.ts'
 import { askedDelayMs, failureFacts, snoozeDelayMs } from '../asked-delay.ts'
 import { messageFacts } from '../log-facts.ts'
 import type { ClaimedMessage } from '../message.ts'
@@ -76,6 +77,7 @@ async function handle(parts: Parts, held: InHand): Promise<Judged> {
 }
 
 function outcomeOf({ check }: Parts, returned: Outcome | void): Outcome {
+  assertNoError(returned, 'the result of the handler')
   if (typeof returned !== 'object' || returned === null || !('outcome' in returned)) return { outcome: 'ack' }
   return check === undefined ? returned : check(returned)
 }

@@ -37,8 +37,8 @@ import { createWaker, type Waker } from '../../../base/ports/waker.ts'
  * not before `atLeastMs`), `fail` it, `return` it as if it had never started, without counting an attempt, or
  * `settled` if the handler has already settled it, for example in its own transaction.
  *
- * Any other return value acknowledges the message, such as the number that `(message) => list.push(message)`
- * returns. An object with an unknown `outcome` counts as a failure.
+ * A returned `Error` fails the attempt. Any other return value acknowledges the message, such as the number that
+ * `(message) => list.push(message)` returns. An object with an unknown `outcome` counts as a failure.
  */
 export type HandlerOutcome =
   | { outcome: 'ack' }
