@@ -6,6 +6,9 @@
 -- A table that is watched again keeps the name that it has in events, because subscribers select them by it.
 --
 -- It refuses a trigger with rights that the table's owner lacks, unless the table's trigger already ran as that role (T6).
+--
+-- It also refuses a table that logical replication fills, which fires no ordinary trigger. With ENABLE ALWAYS, the first copy would
+-- publish every old row as inserted, and a replica of a whole database would publish each change a second time.
 CREATE OR REPLACE FUNCTION "millrace"."watch_table"(
   table_name regclass,
   columns text[],
@@ -41,6 +44,10 @@ BEGIN
   PERFORM "millrace"."assert_argument"("millrace"."column_json"(table_name, 'NEW', u.name) IS NOT NULL,
       format('%s has no column "%s"', table_name, u.name))
     FROM unnest(v_columns) AS u (name);
+  PERFORM "millrace"."assert_argument"(false, format(
+      '%s is filled by the subscription %I, whose changes fire no trigger: watch the table in the database that it comes from. '
+      'If it has moved here, drop the subscription first', table_name, s.subname))
+    FROM pg_subscription_rel r JOIN pg_subscription s ON s.oid = r.srsubid WHERE r.srrelid = ANY ("millrace"."table_parts"(table_name));
   PERFORM "millrace"."assert_argument"(false, format(
       '%s already publishes %s.* to the stream %s, and subscribers could not tell the two apart: pass another stream, or call unwatch_table for it first',
       w.o_table, v_name, v_stream))

@@ -1,6 +1,7 @@
 import type { Db } from '../../postgres/db/port.ts'
 import { quotedName, quotedText } from '../../postgres/db/sql-text.ts'
 import {
+  listIdleCommitTriggers,
   listLostWatches,
   listWatchedTables,
   type LostWatch,
@@ -11,11 +12,21 @@ import type { Finding } from '../../base/api/diagnosis.ts'
 
 const topic = 'tables'
 
-/** Whether the events of watched tables are complete. Nothing if none is watched. */
+/** Whether the events of watched tables are complete. */
 export async function watchedTables(db: Db): Promise<Finding[]> {
   const all = await listWatchedTables(db)
   const lost = await listLostWatches(db)
-  return [...all.flatMap((watched) => findingsOf(watched, all, db.schema)), ...lost.map(lostFinding)]
+  const idle = await listIdleCommitTriggers(db)
+  return [
+    ...idle.map(idleFinding),
+    ...all.flatMap((watched) => findingsOf(watched, all, db.schema)),
+    ...lost.map(lostFinding),
+  ]
+}
+
+function idleFinding({ table, name }: { table: string; name: string }): Finding {
+  const text = `Millrace's trigger ${name} is disabled, so events that wait for their commit are lost. Run: alter table ${table} enable trigger ${name}`
+  return { level: 'fail', topic, text }
 }
 
 function lostFinding({ name, replacement, open }: LostWatch): Finding {
@@ -45,7 +56,11 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
   const again = `Watch it again, with today's names: ${callOf(watched, schema)}`
   const missing = watched.missingColumns.filter((name) => !outdatedColumns.includes(name))
   if (!watched.enabled)
-    add('fail', `one of its triggers is disabled or gone, so changes are missing or out of order. ${again}`)
+    add(
+      'fail',
+      `one of its triggers is disabled, gone, or set to ALWAYS or REPLICA, so changes are missing or out of order. ${again}`,
+    )
+  for (const problem of replicaProblems(watched, schema)) add('fail', problem)
   if (watched.lacksGrants)
     add(
       'fail',
@@ -100,6 +115,20 @@ export function rightsFindings(watched: WatchedTable, schema: string): Finding[]
     'warn',
     `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} CREATE on the table's schema and the grants of \`millrace grants --role ROLE\`, which cover all of Millrace's data. Then run this with the rights of both roles: ${call}`,
   )
+}
+
+/** The writers for which Postgres fires no trigger. */
+function replicaProblems({ table, subscriptions, replicaRoles }: WatchedTable, schema: string): string[] {
+  return [
+    ...subscriptions.map(
+      (name) =>
+        `the subscription ${name} fills it, and those changes are not published. If the table has moved here, drop the subscription. Otherwise watch the table in the database that it comes from, and run here: select ${schema}.unwatch_table(${quotedText(table)})`,
+    ),
+    ...replicaRoles.map(
+      (role) =>
+        `a role writes it with session_replication_role = replica, and those changes are not published. Run this, and reconnect: alter role ${role} reset session_replication_role`,
+    ),
+  ]
 }
 
 /** Why subscribers may not get the changes of the table that they mean, or get those of another. */

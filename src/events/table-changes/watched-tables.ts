@@ -15,7 +15,12 @@ export interface WatchedTable {
   tenantColumn: string | null
   /** Postgres's estimate; null: it has none. */
   rows: number | null
+  /** It has all its triggers, and each fires as `watch_table` has set it. */
   enabled: boolean
+  /** The subscriptions of logical replication that fill it, or one of its partitions. They fire no trigger. */
+  subscriptions: string[]
+  /** Its writers whose sessions begin with `session_replication_role = replica`, as `ALTER ROLE` names them. */
+  replicaRoles: string[]
   /**
    * `unsafe`: every role may use it, or an earlier release has written it in a way that lends its rights. `earlier`: an earlier
    * release has written it, and that does no harm. `slow`: a column has got another type, which it looks up for each row.
@@ -50,6 +55,7 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
   const lends = sql`not pg_has_role(c.relowner, f.proowner, 'MEMBER'::text)`
   // listing partitions waits for their locks, which a role without grants could hold on a look-alike
   const trustedTable = sql`case when ${hasGrants(on, sql`f.proowner`)} then w.o_table end`
+  const parts = sql`${qualified(on, 'table_parts')}(w.o_table)`
   const rows = await runQuery<{ watched: string }>(
     on,
     sql`select json_build_object(
@@ -74,9 +80,14 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
               where t.type = concat(c.relname, '.', k.kind))),
         'columns', w.o_columns[1 : w.o_listed], 'tenantColumn', w.o_columns[w.o_listed + w.o_keyed + 1],
         'rows', case when c.reltuples > 0::real then c.reltuples::bigint end,
-        'enabled', (select bool_and(t.tgenabled in ('O', 'A')) and (strpos(f.prosrc, '"record_change"') = 0
+        'enabled', (select bool_and(t.tgenabled::text = 'O'::text)
+          and bool_or(t.tgrelid = c.oid and t.tgtype::integer & ${onTruncate}::integer > 0) and (strpos(f.prosrc, '"record_change"') = 0
             or bool_or(t.tgname::text = ${`${on.schema}_watch_order`}::text)) from pg_catalog.pg_trigger t
           where t.tgfoid = w.o_function::oid),
+        'subscriptions', array(select distinct quote_ident(s.subname::text)
+          from pg_catalog.pg_subscription_rel r join pg_catalog.pg_subscription s on s.oid = r.srsubid
+          where r.srrelid = any (${parts}) order by 1),
+        'replicaRoles', array(${replicaRoles(parts)}),
         'keyChanged', ${qualified(on, 'primary_key_of')}(w.o_table)::text
           is distinct from (w.o_columns[w.o_listed + 1 : w.o_listed + w.o_keyed])::text,
         'newPartitions', (select count(*) from pg_partition_tree(${trustedTable}) p where not exists (
@@ -105,6 +116,32 @@ function lacksGrants(on: Executor): SQL {
       join pg_catalog.pg_proc p on p.pronamespace = n.oid and p.proname = 'record_change'::name
       join pg_catalog.pg_class s on s.relnamespace = n.oid and s.relname = 'streams'::name
     where n.nspname = ${on.schema}::text limit 1`
+}
+
+/** A setting for all roles has the role 0, and one for all databases the database 0. */
+function replicaRoles(parts: SQL): SQL {
+  return sql`select concat(case when s.setrole = 0::oid then 'all' else s.setrole::regrole::text end,
+      ' in database '::text || quote_ident(d.datname::text))
+    from pg_catalog.pg_db_role_setting s left join pg_catalog.pg_database d on d.oid = s.setdatabase
+    where coalesce(d.datname = current_database(), true)
+      and exists (select from unnest(s.setconfig) u (line) where lower(u.line) = 'session_replication_role=replica'::text)
+      and (s.setrole = 0::oid or exists (select from unnest(${parts}) p (id)
+        where has_any_column_privilege(s.setrole, p.id, 'INSERT, UPDATE'::text)
+          or has_table_privilege(s.setrole, p.id, 'DELETE, TRUNCATE'::text)))
+    order by 1`
+}
+
+/** Millrace's own triggers that publish at the commit, if they don't fire in ordinary sessions. One statement. */
+export function listIdleCommitTriggers(on: Executor): Promise<{ table: string; name: string }[]> {
+  return runQuery<{ table: string; name: string }>(
+    on,
+    sql`select concat(c.relnamespace::regnamespace, '.', c.relname) as "table", t.tgname::text as name
+      from pg_catalog.pg_trigger t join pg_catalog.pg_class c on c.oid = t.tgrelid
+        join pg_catalog.pg_namespace n on n.oid = c.relnamespace
+      where n.nspname::text = ${on.schema}::text and t.tgname::text in ('publish_queued', 'publish_truncation')
+        and t.tgenabled::text in ('D', 'R')
+      order by 1`,
+  )
 }
 
 /** The bit in `pg_trigger.tgtype`. */
