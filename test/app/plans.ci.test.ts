@@ -116,6 +116,8 @@ it("keeps an endpoint's hidden types when the customer edits it", async () => {
   const app = apps.create()
   const { webhooks } = await portalOf(app, 'hooli', { stream, types: ['invoice.*', 'user.created'] })
   const hidden = ['sso.login', 'scim.*']
+  for (const type of ['invoice.paid', 'invoice.sent', 'user.created', 'sso.login', 'scim.synced'])
+    await app.store.eventTypes.set(stream, type)
   const { id } = await app.store.webhooks.create({
     ...input,
     tenant: 'hooli',

@@ -113,3 +113,9 @@ it.for(builtInFormats.filter((name) => name !== 'mcp'))(
     expect(shown.headers).toMatchObject({ ...sent.headers, 'content-type': sent.contentType })
   },
 )
+
+it("shows null for OpenAPI 3.0's `nullable`", () => {
+  const note = { type: 'string', nullable: true }
+  const shape = shapeOf({ properties: { note, id: { oneOf: [{ type: 'integer' }], nullable: true } } })
+  expect(linesOf(shape)).toEqual(['object', '.note? string|null', '.id? integer|null'])
+})

@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { Finding } from '../../base/api/diagnosis.ts'
 import type { CheckedType } from '../../base/api/event-type.ts'
 import { checkRecent, maxAgeHours } from '../../events/event-types/check-recent.ts'
-import { explainInvalid, summarizeCheck } from '../../events/event-types/explain-check.ts'
+import { explainInvalid, explainUndescribed, summarizeCheck } from '../../events/event-types/explain-check.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 
@@ -33,6 +33,8 @@ export async function schemaFindings(
     const types = await check(name)
     if (types.length > 0) checked.push(types)
     findings.push(...warningsOf(name, types))
+    const undescribed = explainUndescribed(name, types)
+    if (undescribed !== null) findings.push({ level: 'warn', topic, text: undescribed })
   }
   if (findings.length > 0 || checked.length === 0) return findings
   const all = checked.flat()

@@ -60,6 +60,8 @@ export interface CheckedType {
   invalid: number
   /** The newest of those, with its first mistake. `path` is a JSON pointer into the data. */
   lastInvalid: { offset: number; publishedAt: string; path: string; problem: string } | null
+  /** How many events have this type although the stream doesn't describe it. Those of sources and watched tables don't count. */
+  undescribed: number
 }
 
 /**
@@ -97,6 +99,7 @@ export const shownCheckedType = object({
   checked: integer,
   invalid: integer,
   lastInvalid: orNull(object({ offset: integer, publishedAt: time, path: text, problem: text })),
+  undescribed: integer,
 } satisfies Fields<CheckedType>)
 
 /** An event type as the server returns it. */

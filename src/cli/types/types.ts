@@ -8,9 +8,10 @@ import { openSource, type Source } from '../files/source.ts'
 import { fieldsOf, withFields } from '../field-options.ts'
 import { connect } from '../connection.ts'
 import type { Cli } from '../io.ts'
+import { printable } from '../printable.ts'
 import { cell, count, serverCommand, type Call } from '../server-command.ts'
 import { counted } from '../../base/errors/text.ts'
-import { explainInvalid, summarizeCheck } from '../../events/event-types/explain-check.ts'
+import { explainInvalid, explainUndescribed, summarizeCheck } from '../../events/event-types/explain-check.ts'
 import { typescriptOf } from './typescript-of.ts'
 
 const examples = `
@@ -64,7 +65,7 @@ export function addTypes(program: Command, cli: Cli): void {
     'Create or update all types in a file.',
   )
   serverCommand(types, cli, 'check <stream>', check).description(
-    'Check recent events, and exit with 1 if any breaks its schema.',
+    'Check recent events, and exit with 1 if any breaks its schema or has an undescribed type.',
   )
   serverCommand(
     types,
@@ -96,20 +97,22 @@ async function check({ cli, client, options, list, style }: Call, stream: string
     page: async () => ({ next: null }),
     items: () => types,
     head: ['type', 'checked', 'invalid', 'last mistake'],
-    row: ({ type, checked, invalid, lastInvalid }) => [
+    row: ({ type, checked, invalid, lastInvalid, undescribed }) => [
       cell(type),
       String(checked),
       count(invalid, style.red),
-      cell(lastInvalid && explainInvalid(lastInvalid)),
+      undescribed > 0 ? 'the type is not described' : cell(lastInvalid && explainInvalid(lastInvalid)),
     ],
     none: 'The stream has no type with a schema. To add one, see `millrace types --help`.',
   })
   cli.io.stderr.write(`${cell(stream)}: ${summarizeCheck(types)}\n`)
-  const unchecked = types.filter(({ checked }) => checked === 0).length
-  if (unchecked > 0 && unchecked < types.length)
+  const undescribed = explainUndescribed(stream, types)
+  if (undescribed !== null) cli.io.stderr.write(`${printable(undescribed)}\n`)
+  const unchecked = types.filter((one) => one.checked + one.undescribed === 0).length
+  if (unchecked > 0 && types.some(({ checked }) => checked > 0))
     cli.io.stderr.write(`${counted(unchecked, 'type')} had no recent event to check\n`)
   // a misspelled stream must not pass in CI
-  if (types.length === 0 || types.some(({ invalid }) => invalid > 0)) cli.exitCode = 1
+  if (types.length === 0 || undescribed !== null || types.some(({ invalid }) => invalid > 0)) cli.exitCode = 1
 }
 
 async function apply({ cli, client, options, done }: Call, stream: string, file: string): Promise<void> {

@@ -90,6 +90,7 @@ const plain: Record<string, string> = {
 function typeOf(schema: unknown, scope: Scope): string {
   if (schema === false) return 'never'
   if (typeof schema !== 'object' || schema === null) return 'unknown'
+  if (Object(schema).nullable === true) return union([typeOf({ ...schema, nullable: false }, scope), 'null'])
   const { $ref, allOf = [], anyOf, oneOf, ...own } = schema as Record<string, unknown>
   const parts = [
     ...(typeof $ref === 'string' ? [scope.nameOf($ref)] : []),

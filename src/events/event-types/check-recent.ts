@@ -15,15 +15,18 @@ export const maxAgeHours = 7 * 24
 interface Recent {
   types: [type: string, schema: JsonSchema][]
   events: [offset: number, type: string, publishedAt: string, dataText: string][]
+  undescribed: [type: string, events: number][]
 }
 
-/** Checks a stream's newest events against today's schemas. Returns each type that has a schema. One statement. */
+/**
+ * Checks a stream's newest events against today's schemas. Returns each type that has a schema, and then those that
+ * have events but no description. One statement.
+ */
 export async function checkRecent(on: Executor, stream: string): Promise<CheckedType[]> {
-  const { types, events } = await readRecent(on, stream)
+  const { types, events, undescribed } = await readRecent(on, stream)
   const checks = new Map(
     types.map(([type, schema]) => {
-      const result: CheckedType = { type, checked: 0, invalid: 0, lastInvalid: null }
-      return [type, { result, mistakeIn: checkOfText(compileSchema(schema)) }]
+      return [type, { result: unchecked(type, 0), mistakeIn: checkOfText(compileSchema(schema)) }]
     }),
   )
   let stepsLeft = budgetFor(maxEvents).steps
@@ -40,12 +43,20 @@ export async function checkRecent(on: Executor, stream: string): Promise<Checked
     stepsLeft -= budgetFor(1).steps - budget.steps
     if (stepsLeft <= 0) break
   }
-  return Array.from(checks.values(), ({ result }) => result)
+  return [
+    ...Array.from(checks.values(), ({ result }) => result),
+    ...undescribed.map(([type, count]) => unchecked(type, count)),
+  ]
+}
+
+function unchecked(type: string, undescribed: number): CheckedType {
+  return { type, checked: 0, invalid: 0, lastInvalid: null, undescribed }
 }
 
 /** Walks back one event at a time, so that Postgres unpacks no data beyond the limit. */
 async function readRecent(on: Executor, stream: string): Promise<Recent> {
   const { streams, eventTypes, events } = on.tables
+  const since = sql`now() - ${maxAgeHours}::double precision * interval '1 hour'`
   const [row] = await runQuery<{ recent: string }>(
     on,
     sql`with recursive s as (select s.id, s.starts_after from ${streams} s where s.name = ${stream}::text),
@@ -53,15 +64,13 @@ async function readRecent(on: Executor, stream: string): Promise<Recent> {
         select t.type, t.schema from ${eventTypes} t where t.stream_id = (select id from s) and t.schema is not null
       ), walk as (
         select ${Number.MAX_SAFE_INTEGER}::bigint as "offset", null::text as type, null::timestamptz as published_at,
-          null::text as data, 0 as seen, 0 as bytes
+          null::text as origin, null::text as data, 0 as seen, 0 as bytes
         where exists (select from t)
         union all
         select e.*, w.seen + 1, w.bytes + coalesce(octet_length(e.data), 0)
         from walk w cross join lateral (
-          select e."offset", e.type, e.published_at,
-            case when e.type in (select t.type from t)
-              and e.published_at > now() - ${maxAgeHours}::double precision * interval '1 hour'
-            then e.data::text end as data
+          select e."offset", e.type, e.published_at, e.origin,
+            case when e.type in (select t.type from t) and e.published_at > ${since} then e.data::text end as data
           from ${events} e
           where e.stream_id = (select id from s) and e."offset" > (select starts_after from s) and e."offset" < w."offset"
           order by e."offset" desc limit 1
@@ -72,7 +81,12 @@ async function readRecent(on: Executor, stream: string): Promise<Recent> {
         'types', array(select json_build_array(t.type, t.schema) from t order by t.type collate "C"),
         'events', array(
           select json_build_array(w."offset", w.type, ${isoText(sql`w.published_at`)}, w.data)
-          from walk w where w.data is not null order by w.seen))::text as recent`,
+          from walk w where w.data is not null order by w.seen),
+        'undescribed', array(
+          select json_build_array(w.type, count(*)) from walk w
+          where w.published_at > ${since} and coalesce(w.origin, 'unknown') = 'unknown'::text and w.type not in (
+            select t.type from ${eventTypes} t where t.stream_id = (select id from s))
+          group by w.type order by w.type collate "C"))::text as recent`,
   )
   return JSON.parse(row!.recent) as Recent
 }

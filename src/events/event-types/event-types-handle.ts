@@ -42,7 +42,7 @@ export interface EventTypes {
   list(stream: string, options?: TxOption): Promise<EventType[]>
   /**
    * Checks a stream's recent events against today's schemas, including events from SQL. Returns a result for each type
-   * that has a schema, sorted by name. It looks at the newest 1,000 events, if they are at most seven days old.
+   * that has a schema, sorted by name, and then one for each type that has events but no description, as after a typo. It looks at the newest 1,000 events, if they are at most seven days old.
    *
    * One statement.
    *
@@ -57,6 +57,7 @@ export interface EventTypes {
    * One statement.
    *
    * - The schema is a JSON Schema (draft 2020-12). A `$ref` has to refer to the same schema, as in `#/$defs/address`.
+   * - `nullable: true` of OpenAPI 3.0 allows null. `readOnly`, `writeOnly` and `discriminator` change no check.
    * - Of a schema of Zod 4 or ArkType, the JSON Schema is stored, so refinements, transforms and defaults don't apply.
    *   A schema that can't give one is refused.
    * - These formats are checked: `date`, `time`, `date-time`, `email`, `hostname`, `ipv4`, `ipv6`, `uri` and `uuid`.

@@ -8,6 +8,19 @@ export function summarizeCheck(types: readonly CheckedType[]): string {
   return `checked ${counted(sum('checked'), 'recent event')}, ${sum('invalid') || 'none'} invalid`
 }
 
+const maxNamed = 5
+
+/** Names the types that have events but no description; null: there are none. */
+export function explainUndescribed(stream: string, types: readonly CheckedType[]): string | null {
+  const found = types.filter(({ undescribed }) => undescribed > 0)
+  if (found.length === 0) return null
+  const named = found
+    .slice(0, maxNamed)
+    .map(({ type, undescribed }) => `"${type}" (${counted(undescribed, 'event')})`)
+  const more = found.length > maxNamed ? ` and ${found.length - maxNamed} more` : ''
+  return `${stream}: the stream doesn't describe ${named.join(', ')}${more}. Correct the publisher's spelling, or describe each type with \`types set\`, which needs no schema`
+}
+
 /** Where an event breaks its schema, and how. */
 export function explainInvalid(event: NonNullable<CheckedType['lastInvalid']>): string {
   const { offset, publishedAt, path, problem } = event

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { AgentSubscription, CreatedWebhook, WebhookInput } from '../../base/api/webhook.ts'
+import { textArray } from '../../postgres/db/array-literal.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
@@ -10,7 +11,8 @@ import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts
 import { ownLimit } from './quota.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { lacksAllTenants } from './all-tenants.ts'
-import { audited, type ByOption } from '../../events/streams/audit.ts'
+import { typeMatchesNothing, unmatchedType, type Chooser } from './unmatched-type.ts'
+import { audited } from '../../events/streams/audit.ts'
 import { tenantRequired } from '../../events/streams/has-tenants.ts'
 
 /**
@@ -35,20 +37,22 @@ export async function createWebhook(
     agent,
     most,
     by,
+    linkTypes = null,
     ...options
-  }: TxOption & ByOption & { agent?: NewSubscription; most?: number | undefined } = {},
+  }: TxOption & Chooser & { agent?: NewSubscription; most?: number | undefined } = {},
 ): Promise<CreatedWebhook> {
   const on = executorFor(db, options)
   const webhook = await newWebhook(input, rules, formatFinder(on, rules.formats), agent?.webhookId)
   for (let attempt = 1; attempt <= maxTries; attempt++) {
     const { row, made: shown } = await runOnce<CreateRow, { secret: string }>(
       on,
-      createStatement(on, webhook, { agent, most, by }),
+      createStatement(on, webhook, { agent, most, by, linkTypes }),
       { made: webhook.shown, when: sql`r.view is not null`, tenant: webhook.input.tenant ?? null },
     )
     if (row === undefined) throw new Error('the creation returned no row')
     if (!row.legal) throw offsetAhead(row.last)
     if (row.lacksAllTenants) throw tenantRequired(input.stream)
+    if (row.unmatchedType) throw typeMatchesNothing(row.unmatchedType)
     if (row.isFull) throw tooManyWebhooks(most, row.ownLimit)
     if (row.view !== null) {
       return { ...toWebhook({ view: row.view }), ...shown }
@@ -57,7 +61,7 @@ export async function createWebhook(
   throw new MillraceError('DATABASE_BUSY', 'the stream is being created by another request')
 }
 
-interface Terms extends ByOption {
+interface Terms extends Chooser {
   agent: NewSubscription | undefined
   most: number | undefined
 }
@@ -73,6 +77,7 @@ interface CreateRow {
   last: string
   legal: boolean
   lacksAllTenants: boolean
+  unmatchedType: string | null
   isFull: boolean
   ownLimit: number | null
   view: string | null
@@ -88,10 +93,16 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
   const { owner = null, ttlMs = null, webhookId: _, ...subscription } = terms.agent ?? {}
   const columns = { ...webhook.columns, ...(owner !== null && { owner, subscription }) }
   const { given, inserted } = insertionOf(on, [{ ...webhook, columns }], timeIn(ttlMs))
+  const subject = {
+    streamId: sql`(select s.id from ${streams} s where s.name = ${input.stream}::text)`,
+    tenant: sql`${input.tenant ?? null}::text`,
+    types: textArray([]),
+  }
   return sql`
     with ${given},
     bounds as materialized (
-      select b.last, coalesce(g.start, 0) <= b.last as legal, ${lacksAllTenants(on, input)} as lacks_all_tenants
+      select b.last, coalesce(g.start, 0) <= b.last as legal, ${lacksAllTenants(on, input)} as lacks_all_tenants,
+        ${unmatchedType(on, input.types, subject, terms)} as unmatched_type
       from given g, (select ${qualified(on, 'last_offset')}() as last) b),
     found as (select s.id from ${streams} s where s.name = ${input.stream}::text),
     founded as (
@@ -102,7 +113,7 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
       select t.id as stream_id, h.o_horizon as horizon, ${isFull(on, input, terms)} as is_full
       from bounds b, (select id from found union all select id from founded) t
       cross join lateral ${qualified(on, 'horizon')}(t.id) h
-      where b.legal and not b.lacks_all_tenants),
+      where b.legal and not b.lacks_all_tenants and b.unmatched_type is null),
     admitted as materialized (
       select g.*, o.stream_id, o.horizon, ${isSuspended(on, input.tenant)} as suspended
       from given g, origin o where not o.is_full),
@@ -110,7 +121,7 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     page as (select i.*, ${input.stream}::text as stream_name from inserted i),
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
-      b.lacks_all_tenants as "lacksAllTenants",
+      b.lacks_all_tenants as "lacksAllTenants", b.unmatched_type as "unmatchedType",
       exists (select from origin o where o.is_full) as "isFull",
       ${terms.most === undefined || terms.agent ? sql`null::integer` : ownLimit(on, input.tenant ?? null)} as "ownLimit",
       (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),

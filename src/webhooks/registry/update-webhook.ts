@@ -19,7 +19,8 @@ import { checkedChange, type WithSecretUrl } from './secret-url.ts'
 import { settleAfter } from './settle-after.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { assertWithoutTenant } from './all-tenants.ts'
-import { audited, type ByOption } from '../../events/streams/audit.ts'
+import { typeMatchesNothing, unmatchedType, type Chooser } from './unmatched-type.ts'
+import { audited } from '../../events/streams/audit.ts'
 
 /**
  * Changes some settings and leaves the others as they are. A worker that is currently delivering finishes its
@@ -35,7 +36,7 @@ export async function updateWebhook(
   id: string,
   change: WebhookChange,
   rules: { policy: TargetPolicy; sealer?: Sealer | null },
-  options: TxOption & ByOption = {},
+  options: TxOption & Chooser = {},
 ): Promise<Webhook> {
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
@@ -62,13 +63,17 @@ export async function updateWebhook(
       ? settleAfter(on, sql`u.id`, reschedules ? 'sooner' : 'updated')
       : sql`${qualified(on, 'wake_webhook')}(u.id)`
   const { webhooks, webhookSpans, streams } = on.tables
-  const [row] = await runQuery<{ view: string }>(
+  const subject = { streamId: sql`l.stream_id`, tenant: sql`l.tenant`, types: sql`l.types` }
+  const [row] = await runQuery<{ view: string; unmatched: string | null }>(
     on,
     sql`with locked as materialized (
         select * from ${webhooks} where id = ${id}::text for no key update
+      ), unmatched as materialized (
+        select ${unmatchedType(on, checked.types, subject, options)} as entry from locked l
       ), updated as (
         update ${webhooks} set ${sql.join([...assignments, outdating(on, checked), sql`updated_at = clock_timestamp()`], sql`, `)}
-        where id = (select l.id from locked l) and ${exposedField(checked)} is null and ${isCurrent ?? sql`true`} returning *
+        where id = (select l.id from locked l) and ${exposedField(checked)} is null and ${isCurrent ?? sql`true`}
+          and (select n.entry from unmatched n) is null returning *
       ), taking as (
         insert into ${webhookSpans} (webhook_id, after, types, filter)
         select u.id, u."offset", u.types, u.filter from updated u where ${checked.types !== undefined || checked.filter !== undefined}::boolean
@@ -77,10 +82,12 @@ export async function updateWebhook(
       ), ${forgetSpans(on, sql`select * from taking`)}, page as (
         select u.*, s.name as stream_name from updated u join ${streams} s on s.id = u.stream_id
       ), ${headsCte(on)}${reschedules ? sql`, ${bringRetriesForward(on)}` : sql``}
-      select v.view, ${wake}, ${qualified(on, 'wake_stream')}(u.stream_id),
+      select null::text as unmatched, v.view, ${wake}, ${qualified(on, 'wake_stream')}(u.stream_id),
         ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked), sql`l.url`)} as audited
-      from (${viewSelect(on)}) v cross join updated u cross join locked l`,
+      from (${viewSelect(on)}) v cross join updated u cross join locked l
+      union all select n.entry, null, null, null, null from unmatched n where n.entry is not null`,
   )
+  if (row?.unmatched) throw typeMatchesNothing(row.unmatched)
   if (row !== undefined) return toWebhook(row)
   const field = await refusedField(on, id, checked)
   // somebody else has changed the secret headers that this change keeps

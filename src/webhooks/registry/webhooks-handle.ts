@@ -84,6 +84,9 @@ export interface Webhooks {
    * Creates a webhook, and returns its settings, its status and its signing `secret`. The secret is returned only once.
    * Each call creates another webhook, even for the same URL.
    *
+   * If the stream describes its event types, each entry of `types` has to match one of them, or one of the newest 1,000 events of the stream
+   * or the tenant. For a customer's key or portal link, only its own events count. `update` checks new entries in the same way, and `import` checks none.
+   *
    * With `v2a` or `v1a`, `secret` is a private key: show the customer `publicKey`.
    *
    * @example

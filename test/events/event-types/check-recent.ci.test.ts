@@ -33,6 +33,7 @@ function cli(...args: string[]): Promise<CommandResult> {
 
 it('fails `types check`, and makes both forms of `doctor` warn, once SQL has published an invalid event', async () => {
   await client.eventTypes.set('billing', 'paid', { schema })
+  await client.eventTypes.set('billing', 'untyped', {})
   await publish('billing', good, 2)
   await publish('billing', bad, 1, 'untyped')
   expect(await cli('types', 'check', 'billing')).toMatchObject({
@@ -53,6 +54,7 @@ it('fails `types check`, and makes both forms of `doctor` warn, once SQL has pub
 
 it('says what it has not checked, without failing', async () => {
   for (const type of ['paid', 'sent']) await client.eventTypes.set('rare', type, { schema })
+  await client.eventTypes.set('rare', 'untyped', {})
   await publish('rare', good, 1, 'untyped')
   expect(await cli('types', 'check', 'rare')).toMatchObject({
     code: 0,
@@ -65,6 +67,20 @@ it('says what it has not checked, without failing', async () => {
     code: 0,
     err: expect.stringContaining('1 type had no recent event'),
   })
+})
+
+it('names a misspelled type, and fails until it is described', async () => {
+  await client.eventTypes.set('typos', 'paid', { schema })
+  await publish('typos', good, 37, 'payed')
+  await runQuery(server.db, sql`create table public.carts (id int primary key)`)
+  await runQuery(server.db, sql`select "millrace"."watch_table"('public.carts', '{id}', 'typos')`)
+  await runQuery(server.db, sql`insert into public.carts values (1)`)
+  const words = `typos: the stream doesn't describe "payed" (37 events). Correct`
+  expect(await cli('types', 'check', 'typos')).toMatchObject({ code: 1, err: expect.stringContaining(words) })
+  for (const args of [[], [server.url]])
+    expect((await cli('doctor', ...args)).out.replaceAll(/\s+/g, ' ')).toContain(`! schemas ${words}`)
+  await client.eventTypes.set('typos', 'payed', {})
+  expect(await cli('types', 'check', 'typos')).toMatchObject({ code: 0 })
 })
 
 it('fails for a stream without schemas', async () => {

@@ -55,3 +55,12 @@ it('tells strangers and customers nothing of them, and a limited key those of it
     'shop.orders/a',
   ])
 })
+
+it('spells `nullable` as OpenAPI 3.1 does, and publishes the null', async () => {
+  const schema = { properties: { note: { type: 'string', nullable: true } } }
+  expect(await store.eventTypes.set('notes', 'made', { schema, example: { note: null } })).toMatchObject({
+    schema,
+  })
+  await store.stream('notes').publish({ type: 'made', data: { note: null } })
+  expect(JSON.stringify(await webhooksFor(rootKey))).toContain('"note":{"type":["string","null"]}')
+})

@@ -217,6 +217,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
     await call('webhook_history', 'x')
     await call('webhook_quota', 1, 'x', 500, true)
+    await call('unmatched_type', 1, 'x', ['a*'], ['b'], null, false)
     await call('last_event_at', 'x')
     await call('tenant_secret', '00000000-0000-4000-8000-000000000000', 'x')
 

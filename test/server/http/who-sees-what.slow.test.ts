@@ -52,6 +52,7 @@ beforeAll(async () => {
   const [done, failed] = [await report.send(mark('input'), { tenant }), await report.send(null, { tenant })]
   runs = { done: done.id, failed: failed.id }
   await client.eventTypes.set('orders', 'paid', { description: mark('types') })
+  await client.eventTypes.set('orders', 'none', {})
   const hook = async (own: string, more: object): Promise<string> =>
     (await client.webhooks.create({ stream: 'orders', tenant: own, url: world.receiver.url, ...more })).id
   const hooks = [

@@ -78,6 +78,7 @@ function read(walk: Walk, given: unknown[], around: Schema[]): Shape {
   walk.stepsLeft -= parts.length + 1
   const choices = listOf(schema.oneOf ?? schema.anyOf)
   const [isObject, isArray] = [shape.types.includes('object'), shape.types.includes('array')]
+  if (schema.nullable === true && shape.types.length > 0) shape.types = distinct([...shape.types, 'null'])
   if (!isObject && !isArray && choices.length === 0) return shape
   const content = parts.find((part) => part.properties ?? part.items ?? part.oneOf ?? part.anyOf) ?? schema
   if (around.includes(content) || around.length >= maxDepth || walk.stepsLeft <= 0)
@@ -89,7 +90,7 @@ function read(walk: Walk, given: unknown[], around: Schema[]): Shape {
   if (choices.length > 0)
     addChoices(
       shape,
-      choices.map((choice) => inner(choice)),
+      [...choices, ...(schema.nullable === true ? [{ type: 'null' }] : [])].map((choice) => inner(choice)),
     )
   return { ...shape, sample: sample ?? shape.sample }
 }

@@ -98,7 +98,7 @@ export function problemText(t: Texts, error: unknown): string {
   const field = String(details.field)
   if (details.reason === 'origin') return t.credentialsAgain
   if (details.reason === 'otherTypes') return t.otherTypes
-  if (code === 'FORBIDDEN' && field === 'types') return t.typeNotOffered
+  if (field === 'types') return t.typeNotOffered
   if (details.maxWebhooks !== undefined) return `${t.limit.reached}. ${t.limit.ask}`
   if (code === 'CONFLICT' && field === 'format') return t.formatElsewhere
   if (field === 'auth.tokenUrl') return `${t.credentials.tokenUrl}: ${t.badUrl}`

@@ -52,7 +52,8 @@ export function compileSchema(schema: JsonSchema): Validate {
     assertSupported(given, place)
     if (given.$anchor !== undefined) anchors.set(given.$anchor, given)
     const [first, last] = [checksOf(given, place, keywords), checksOf(given, place, lastKeywords)]
-    const check = counted(last.length === 0 ? all(first) : withLast(all(first), all(last)))
+    const strict = last.length === 0 ? all(first) : withLast(all(first), all(last))
+    const check = counted(given.nullable === true ? orNull(strict) : strict)
     made.set(given, check)
     return check
   }
@@ -131,6 +132,11 @@ function assertSupported(schema: object, at: string): void {
     if (Object.hasOwn(schema, name)) throw invalidInput(`${at}/${name}`, `is not supported: use ${instead}`)
   if (at !== root && Object.hasOwn(schema, '$id'))
     throw invalidInput(`${at}/$id`, 'is only allowed at the top level')
+}
+
+/** `nullable: true` of OpenAPI 3.0. Generators also put it beside `$ref`, `allOf` and an `enum` without null. */
+function orNull(check: Check): Check {
+  return (value, seen) => (value === null ? null : check(value, seen))
 }
 
 /** Runs the ordinary checks first, then those for what is left unevaluated. */

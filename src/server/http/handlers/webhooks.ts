@@ -54,7 +54,7 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
     if (view.tenant !== null && view.isPortal && !requestOf(db)?.first)
       input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
     const most = view.tenant === null ? undefined : maxOfCustomer
-    const created = await createWebhook(db, input, rules, { most, by: actorOf(c) })
+    const created = await createWebhook(db, input, rules, { most, by: actorOf(c), linkTypes: view.types })
     changed(options, { id: created.id, change: 'created' })
     return c.json(shownWebhook(view, created), 201)
   }
@@ -127,7 +127,10 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
     assertOwnFields(view, change)
     if (view.types !== null && change.types !== undefined)
       change.types = typesUnderLink(view.types, change.types, (await getWebhook(options.db, id)).types)
-    const updated = await updateWebhook(options.db, id, change, rules, { by: actorOf(c) })
+    const updated = await updateWebhook(options.db, id, change, rules, {
+      by: actorOf(c),
+      linkTypes: view.types,
+    })
     changed(options, { id: updated.id, change: 'updated' })
     return c.json(shownWebhook(view, updated))
   }

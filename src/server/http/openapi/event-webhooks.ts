@@ -1,6 +1,7 @@
 import type { StreamEventType } from '../../../events/event-types/event-types-handle.ts'
 import { text, time } from '../../../base/api/json-schema.ts'
 import { escapePointer } from '../../../base/json/validation/check.ts'
+import { withoutNullable } from '../../../base/json/without-nullable.ts'
 import type { Grant } from '../../../admin/keys/api-key.ts'
 import { listAllTypes } from '../../../events/event-types/event-types-handle.ts'
 import type { Db } from '../../../postgres/db/port.ts'
@@ -33,7 +34,7 @@ function describe({ stream, type, description, deprecated, schema, example }: St
       type: { const: type },
       timestamp: time,
       tenant: text,
-      data: within(schema ?? {}, `#${place}`),
+      data: within(withoutNullable(schema ?? {}), `#${place}`),
     },
     required: ['type', 'timestamp', 'data'],
   }

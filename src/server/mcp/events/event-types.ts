@@ -11,6 +11,7 @@ import {
   type Schema,
 } from '../../../base/api/json-schema.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
+import { withoutNullable } from '../../../base/json/without-nullable.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import { assertFilter, smallFilterBytes } from '../../../events/streams/event-filter.ts'
 import { assertTypes } from '../../../events/streams/type-filter.ts'
@@ -86,7 +87,10 @@ function describeAny(streams: readonly string[]): object {
 
 function describeOne({ name, stream, type, description, deprecated, schema }: DescribedEvent): object {
   // with an `$id` of its own, the schema's references still work inside the other schema
-  const own = schema === null ? anyJson : { $id: `urn:millrace:${encodeURIComponent(name)}`, ...schema }
+  const own =
+    schema === null
+      ? anyJson
+      : { $id: `urn:millrace:${encodeURIComponent(name)}`, ...withoutNullable(schema) }
   return {
     name,
     description: `${description || type}${deprecated ? ' (deprecated)' : ''} Published to the stream ${stream}.`,
