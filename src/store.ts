@@ -1,6 +1,8 @@
 // The inside of the library: its handles, without the path that `expose` puts before their calls.
 import { tellAfterCommit, type TellingDb } from './postgres/db/after-commit.ts'
 import type { Calls, Target } from './postgres/db/calls.ts'
+import { loanOf } from './postgres/db/adapters/lend.ts'
+import { guardWrites } from './postgres/db/guard-writes.ts'
 import { insideTransaction, isInsideTransaction } from './postgres/db/open-transaction.ts'
 import type { BatchResults, BatchWork, Db, StoreTransaction } from './postgres/db/port.ts'
 import { invalidInput, MillraceError } from './base/errors/millrace-error.ts'
@@ -78,7 +80,7 @@ export const storeCalls: Calls<StoreCalls> = {
   sources: { calls: sourceCalls },
   keys: { calls: keyCalls },
   notify: { options: 2, wakes: 'nobody', skipsDeclarations: true },
-  batch: { wakes: 'itself' },
+  batch: { wakes: 'itself', sends: false },
   // the pool gives it until the end of the grace period, and it may be the one that closes the app
   transaction: {},
   streams: { paged: [0, 'cursor'] },
@@ -208,7 +210,11 @@ function createTransactions(db: Db): Pick<Millrace, 'transaction' | 'batch'> {
   return {
     async transaction<T>(work: (tx: StoreTransaction) => Promise<T>): Promise<T> {
       assertNotInside()
-      return db.transaction((tx) => insideTransaction(db.drizzle, () => work(tx.drizzle as StoreTransaction)))
+      return db.transaction(({ drizzle: tx }) =>
+        insideTransaction(db.drizzle, () =>
+          guardWrites(loanOf(tx)!, { db, isForOneStore: true }, () => work(tx as StoreTransaction)),
+        ),
+      )
     },
     async batch<Items extends readonly unknown[]>(work: BatchWork<Items>): Promise<BatchResults<Items>> {
       assertNotInside()

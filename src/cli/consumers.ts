@@ -14,7 +14,7 @@ Examples:
   $ millrace consumers skip invoices balances 5731
   $ millrace consumers delete orders old-billing`
 
-const repeats = `Whatever the handler sends or publishes goes out again, unless it checks \`isReplay\`.
+const repeats = `A handler that sends or publishes must check \`isReplay\`, or the consumer stops. With \`sendsInReplay\`, all of that goes out again.
 Events that were skipped come again, and can block the consumer.`
 
 /** `millrace consumers list | rebuild | retry | skip | delete` */

@@ -117,7 +117,7 @@ describe.skipIf(!hasBrowser)('the readers of a stream', { timeout }, () => {
     await trimStream(world.db, 'payments', offsets[1]!)
     await button(page, 'Rebuild the consumer balances').press('Enter')
     await page.getByText(/its handler runs again for \d events/).waitFor()
-    await page.getByText('Whatever the handler sends or publishes goes out again').waitFor()
+    await page.getByText('A handler that sends or publishes must check').waitFor()
     await button(page, 'Rebuild').press('Enter')
     expect(await button(page, 'Rebuild anyway').isDisabled()).toBe(true)
     expect(isRebuilt).toBe(false)

@@ -26,7 +26,7 @@ export interface ConsumerBatch<Event = RunEvent, Tx = DrizzlePg, Env = Variables
   events: Event[]
   /**
    * True if the consumer has been past these events before, as in a rebuild. Check it before you send or publish
-   * anything, which would go out again.
+   * anything: that fails a replayed batch, unless the consumer has `sendsInReplay`.
    */
   isReplay: boolean
 }
@@ -44,6 +44,11 @@ export interface ConsumerOptions<Event = unknown, Source = undefined, Env = Vari
    * for a new consumer. Without it, the consumer can't be rebuilt.
    */
   reset?: (context: InTransaction<TxOf<NoInfer<Source>>, Env>) => unknown
+  /**
+   * Lets `reset` and replayed batches publish, send, and make Millrace's other writes, which then take effect again. Default:
+   * `false`, so such a write fails the batch (C4).
+   */
+  sendsInReplay?: boolean
   /**
    * The most events in a batch: 1 to 1000, default 1000. A batch also ends at about 3 MB. Under a time limit, batches
    * start at 100 events, and grow until they take half of that time.

@@ -29,7 +29,7 @@ const jobSuffix = '.consumer'
 const longestPauseMs = 600_000
 
 const optionFields = {
-  ...{ on: true, db: true, reset: true },
+  ...{ on: true, db: true, reset: true, sendsInReplay: true },
   ...{ batchSize: true, timeoutMs: true, maxAttempts: true, backoff: true },
 } as const satisfies Record<keyof Options, true>
 
@@ -67,7 +67,14 @@ export function declareConsumer(
     declaration: { ...declaration, consumer: { name, selection, ...(reset && { hasReset: true }) } },
     run,
     needsEvent: true,
-    consumer: { client, reset, batchSize, timeoutMs, maxAttempts },
+    consumer: {
+      client,
+      reset,
+      batchSize,
+      timeoutMs,
+      maxAttempts,
+      sendsInReplay: options.sendsInReplay ?? false,
+    },
   })
   const id = { stream: on.stream, consumer: name }
   const handle = expose<Pick<Consumer, keyof typeof calls>, Connections>(
@@ -102,6 +109,8 @@ function assertOptions(options: Options): void {
     throw invalidInput('on', "must come from one stream: `orders.on('order.placed', 'order.paid')`")
   if (db !== undefined) assertTransactionSource(db)
   if (reset !== undefined && typeof reset !== 'function') throw invalidInput('reset', 'must be a function')
+  if (typeof (options.sendsInReplay ?? false) !== 'boolean')
+    throw invalidInput('sendsInReplay', 'must be true or false')
   if (batchSize !== undefined) assertInteger(batchSize, 'batchSize', 1, 1000)
   if (timeoutMs !== undefined) assertInteger(timeoutMs, 'timeoutMs', 1, 86_400_000)
   if (maxAttempts !== undefined) assertInteger(maxAttempts, 'maxAttempts', 1, 100)

@@ -58,7 +58,7 @@ function sendCallsOf(job: DeclaredJob): Calls<Sends> {
     return [await Promise.all(messages), options]
   }
   return {
-    send: { options: 1, wakes: 'queues', sends: true, prepare: send },
-    sendMany: { options: 1, wakes: 'queues', sends: true, prepare: sendMany },
+    send: { options: 1, wakes: 'queues', prepare: send },
+    sendMany: { options: 1, wakes: 'queues', prepare: sendMany },
   }
 }

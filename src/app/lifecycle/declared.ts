@@ -40,7 +40,7 @@ export interface DeclaredJob extends Pick<
   /** This job only runs the hook of another, and never calls `run`: see src/app/jobs/end-hook.ts. */
   onEnd?: JobOptions['onEnd']
   /** This job runs a consumer, whose handler is `run`: see src/app/consumers/consumer.ts. */
-  consumer?: Pick<ConsumerCode, 'client' | 'batchSize' | 'timeoutMs' | 'maxAttempts'> & {
+  consumer?: Pick<ConsumerCode, 'client' | 'batchSize' | 'timeoutMs' | 'maxAttempts' | 'sendsInReplay'> & {
     reset: ConsumerOptions['reset']
   }
 }

@@ -235,8 +235,8 @@ export const consumerCalls: Calls<ConsumerHandle<EventMap>> = {
 }
 
 export const streamCalls: Calls<StreamHandle<EventMap>> = {
-  publish: { options: 1, wakes: 'itself', sends: true },
-  publishMany: { options: 1, wakes: 'itself', sends: true },
+  publish: { options: 1, wakes: 'itself' },
+  publishMany: { options: 1, wakes: 'itself' },
   // a shorter retention makes trimming due
   configure: { options: 1, wakes: 'all' },
   trim: { options: 1, wakes: 'nobody' },

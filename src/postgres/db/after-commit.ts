@@ -85,7 +85,7 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
     tx === db.drizzle || (!isSingleUse(tx) && isHttpBatch(tx))
 
   function tell(written: Told, options?: TxOption): Promise<void> | void {
-    const tx = options?.tx
+    const tx = options?.tx || undefined
     const own = tx && open.get(sessionOf(tx))
     if (own !== undefined) return void own.push(written)
     return tx === undefined || commitsAtOnce(tx) ? void pass(deliver, written) : foreign.tell(written, tx)
@@ -94,13 +94,14 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
   return {
     tell,
     write(options, run, wakes) {
+      const tx = options?.tx || undefined
       async function runAndTell(): ReturnType<typeof run> {
         const told: Told = wakes === 'queues' ? wakes : { streamIds: 'all' }
         let result: Awaited<ReturnType<typeof run>>
         try {
           result = await run()
         } catch (error) {
-          if (mayHaveCommitted(error)) tellInDoubt(told, options?.tx)
+          if (mayHaveCommitted(error)) tellInDoubt(told, tx)
           throw error
         }
         // a loop that sends or redrives nothing must not keep the others awake
@@ -108,7 +109,6 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
         if (wakes !== 'itself' && !isEmpty) await tell(told, options)
         return result
       }
-      const tx = options?.tx
       const isForeign =
         tx !== undefined && isTransaction(tx) && !open.has(sessionOf(tx)) && !commitsAtOnce(tx)
       return isForeign && deliver.isNeeded?.() !== false ? askingForId(tx, runAndTell) : runAndTell()

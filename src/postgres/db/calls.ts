@@ -1,5 +1,5 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
-// each of its calls, and `expose` does the rest, in the order of `enter` and `make`.
+// each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
 import {
   warnOfMisplacedNext,
   warnOfNested,
@@ -7,13 +7,13 @@ import {
   type NextOption,
 } from '../../base/errors/unknown-options.ts'
 import { assertAnyTenant } from '../../base/errors/misspelled-tenant.ts'
-import { mayBeBatched } from './adapters/clients.ts'
-import { callerScopes } from './adapters/loan.ts'
+import { mayBeBatched, type Transaction } from './adapters/clients.ts'
 import type { TellingDb } from './after-commit.ts'
+import { refusedCall } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
-import { assertJoined } from './open-transaction.ts'
+import { assertJoined, besideTransaction } from './open-transaction.ts'
+import { noteCall } from './part-of-batch.ts'
 import type { Db, TxOption } from './port.ts'
-import { noteSend, sendWatchers } from './watch-sends.ts'
 
 /** Describes a call that returns a promise. */
 export interface Call {
@@ -24,8 +24,8 @@ export interface Call {
    * `itself`: its own code tells. NOTIFY is part of its statement.
    */
   wakes?: 'all' | 'queues' | 'itself' | 'nobody'
-  /** It makes events or messages: see watch-sends.ts. */
-  sends?: true
+  /** Whether a consumer's replay must not repeat it: see guard-writes.ts. Default: whether it is a write. */
+  sends?: boolean
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
   /** The options with fields of their own, if nothing refuses unknown ones: the call's name, their argument, and the fields. */
@@ -136,22 +136,32 @@ function enter<Opened extends Target>(
   given: unknown[],
 ): Promise<unknown> {
   const options = optionsOf(call, given)
-  const db = options?.tx
-  if (db !== undefined && mayBeBatched(db)) {
-    const copy = { ...options }
-    return hold(
-      name,
-      db,
-      (tx) => enter(path, call, name, methodOf, given.with(call.options!, { ...copy, tx })),
-      path,
-    )
-  }
-  if (call.sends && sendWatchers.count > 0) noteSend()
+  const tx = options?.tx
+  const isWrite = call.wakes !== undefined
+  const needsTx = isWrite && call.options !== undefined
+  const db = (): Db => path.open().db
+  const refused = refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
+  if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)
+  const copy = { ...options }
+  const startIn = (own: Transaction | undefined): Promise<unknown> =>
+    refused ?? start(path, call, methodOf, given.with(call.options!, { ...copy, tx: own }))
+  // the handles never see `false`
+  if (tx === false) return refused ?? besideTransaction(() => startIn(undefined))
+  return hold(name, tx, startIn, path)
+}
+
+function start<Opened extends Target>(
+  path: CallPath<Opened>,
+  call: Call,
+  methodOf: (opened: Opened) => Method,
+  given: unknown[],
+): Promise<unknown> {
   const making = make(path, call, methodOf, given)
+  noteCall(making)
   if (call.wakes === undefined || path.writes === undefined) return making
   path.writes.hasAny = true
   const { pending } = path.writes
-  if (pending === undefined || db !== undefined) return making
+  if (pending === undefined || optionsOf(call, given)?.tx !== undefined) return making
   pending.add(making)
   // a new promise, so that a failure that nobody handles is still reported
   return making.finally(() => pending.delete(making))
@@ -171,10 +181,8 @@ async function make<Opened extends Target>(
   if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
   let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
-  if (wakes !== undefined && call.options !== undefined && options?.tx === undefined) {
+  if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)
     assertJoined(db.drizzle, options)
-    if (call.sends) for (const { loan } of callerScopes()) loan.onMissingTx?.()
-  }
   const prepared = call.prepare === undefined ? given : await call.prepare(...(given as never[]))
   options = optionsOf(call, prepared)
   const run = (): Promise<unknown> => methodOf(opened)(...prepared)

@@ -19,8 +19,8 @@ export interface InBatch {
 
 /** Options whose `tx` decides the type of the call's {@link Answer}. Overloads would hide what is wrong with a call. */
 export type WithTx<Options, Tx> = Omit<Options, 'tx'> & {
-  /** Your transaction: of Drizzle, Prisma, Kysely, Knex, postgres.js or `pg`. A database of Drizzle: for its `batch`. */
-  tx?: Tx
+  /** Your transaction: of Drizzle, Prisma, Kysely, Knex, postgres.js or `pg`. A database of Drizzle: for its `batch`. `false`: on purpose outside of it. */
+  tx?: Tx | false
 }
 
 /** A promise. With a database of Drizzle that has `batch` as `tx`, it can also be an item of that batch. */

@@ -14,21 +14,28 @@ interface OpenTransaction {
   outer: OpenTransaction | undefined
 }
 
-const context = createAsyncContext<OpenTransaction>()
+/** `isBeside`: the caller is a call with `{ tx: false }`. */
+const context = createAsyncContext<{ transaction: OpenTransaction; isBeside?: true }>()
 
 /** Runs the work of a transaction, so that calls in it without `{ tx }` are detected. */
 export async function insideTransaction<T>(database: DrizzlePg, work: () => Promise<T>): Promise<T> {
-  const mine: OpenTransaction = { database, open: true, outer: context.get() }
+  const mine: OpenTransaction = { database, open: true, outer: context.get()?.transaction }
   try {
-    return await context.run(mine, work)
+    return await context.run({ transaction: mine }, work)
   } finally {
     mine.open = false
   }
 }
 
+/** Makes a call that is meant to commit on its own, whatever transaction its caller is in. */
+export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
+  const found = context.get()
+  return found === undefined ? call() : context.run({ ...found, isBeside: true }, call)
+}
+
 /** Whether the caller runs inside an open transaction on this database. */
 export function isInsideTransaction(database: DrizzlePg): boolean {
-  for (let found = context.get(); found !== undefined; found = found.outer)
+  for (let found = context.get()?.transaction; found !== undefined; found = found.outer)
     if (found.open && found.database === database) return true
   return false
 }
@@ -45,10 +52,10 @@ export function assertJoined(database: DrizzlePg, options: TxOption | undefined)
     assertTransaction(options.tx)
   } else if (isTransaction(options)) {
     throw invalidInput('tx', 'must be passed in an object: `{ tx }`')
-  } else if (isInsideTransaction(database)) {
+  } else if (isInsideTransaction(database) && !context.get()?.isBeside) {
     throw invalidInput(
       'tx',
-      'is missing: inside `transaction`, pass `{ tx }` to every call. To commit something on its own, call it before or after the transaction',
+      'is missing: inside `transaction`, pass `{ tx }` to every call. To make one on its own, pass `{ tx: false }`',
     )
   }
 }

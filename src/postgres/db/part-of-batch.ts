@@ -6,14 +6,28 @@ import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
  */
 const making = sharedByCopies('makingBatches', () => ({ count: 0 }))
 
+/** The calls that those batches have made. */
+const made: Promise<unknown>[] = []
+
 /** Lets a batch create its writes. Every call inside `work` has to be part of it. */
 export function whileMaking<T>(work: () => T): T {
+  const from = made.length
   making.count++
   try {
     return work()
+  } catch (error) {
+    // an item has thrown, so nobody gets the earlier calls, whose failures would end the process
+    void Promise.allSettled(made.slice(from))
+    throw error
   } finally {
     making.count--
+    made.length = from
   }
+}
+
+/** Tells {@link whileMaking} of a call. */
+export function noteCall(call: Promise<unknown>): void {
+  if (making.count > 0) made.push(call)
 }
 
 /** Whether the caller is one of a batch's writes. */

@@ -144,9 +144,10 @@ export interface DirectConnection {
 export interface TxOption {
   /**
    * A transaction on the same database: of Drizzle, Prisma, Kysely, Knex or postgres.js, a client of `pg` after
-   * `begin`, or any object with `query(text, values)`.
+   * `begin`, or any object with `query(text, values)`. `false`: the call is meant to commit on its own, although it is made
+   * inside a transaction.
    */
-  tx?: Transaction
+  tx?: Transaction | false
 }
 
 /**
@@ -155,7 +156,7 @@ export interface TxOption {
  * @throws INVALID_INPUT for a call without `tx` inside a batch or a transaction
  */
 export function executorFor(db: Executor, options: TxOption | undefined): Executor {
-  if (options?.tx === undefined) {
+  if (!options?.tx) {
     assertJoined(db.drizzle, options)
     return db
   }

@@ -8,6 +8,7 @@ import {
   swallowedError,
   type Loan,
 } from '../../postgres/db/adapters/loan.ts'
+import { sendsAgain } from '../../postgres/db/guard-writes.ts'
 import { executorFor, type TxOption } from '../../postgres/db/port.ts'
 import { sqlStateOf } from '../../postgres/db/sql-state.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
@@ -16,7 +17,8 @@ import { assertSuccess } from '../steps/assert-success.ts'
 import { SlotWaits } from '../steps/slots.ts'
 import { StepAttempt } from '../steps/step-attempt.ts'
 import { noTransaction, planTransaction } from '../steps/transaction-plan.ts'
-import { beginBatch, endBatch, type Batch } from './batches.ts'
+import { beginBatch, endBatch, isReplay, type Batch } from './batches.ts'
+import { countSends } from './count-sends.ts'
 
 /** What {@link applyBatch} needs. */
 export interface BatchParts {
@@ -25,6 +27,7 @@ export interface BatchParts {
   client: TransactionSource | undefined
   code: Pick<JobCode, 'name' | 'ports' | 'transaction' | 'pool'>
   timeoutMs: number | undefined
+  sendsInReplay: boolean
   host: RunHost
   message: ClaimedMessage
 }
@@ -60,8 +63,11 @@ export async function applyBatch(parts: BatchParts, batch: Batch, work: BatchWor
   const { name, client, code, timeoutMs, host, message } = parts
   const attempt = new StepAttempt(message, name, message.attempt)
   const executorOf = (tx: unknown): ReturnType<typeof executorFor> => executorFor(host.db, { tx } as TxOption)
-  const plan = planTransaction({ code, host, marksItself: true }, client, async (tx) => {
+  const refusesSends = !parts.sendsInReplay && (batch.place.dueRebuild !== null || isReplay(batch))
+  let hasSent: (() => Promise<boolean>) | undefined
+  const plan = planTransaction({ code, host, marksItself: true, refusesSends }, client, async (tx) => {
     if (!(await beginBatch(executorOf(tx), name, batch, attempt.mark).catch(explainBeginning))) return false
+    if (refusesSends) hasSent = await countSends(executorOf(tx))
     if (attempt.isOver) throw attempt.signal.reason
     assertSuccess(await work(tx, attempt.signal), 'the result of the handler')
     return true
@@ -69,6 +75,7 @@ export async function applyBatch(parts: BatchParts, batch: Batch, work: BatchWor
   async function end(tx: unknown): Promise<void> {
     if (attempt.isOver) throw attempt.signal.reason
     await endBatch(executorOf(tx)).catch((error: unknown) => explainEnd(error, loanOf(tx)))
+    if (await hasSent?.()) throw sendsAgain('a write to a watched table, or a publish or a send in SQL,')
   }
   const waits = new SlotWaits()
   function stop(): void {

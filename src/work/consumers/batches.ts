@@ -26,8 +26,6 @@ export interface ConsumerNames {
 export interface Memory {
   /** Not `pace`: an earlier release may have stored other figures under that name. */
   timing?: Learnt
-  /** The replay whose sends have been logged. */
-  warnedOf?: string
 }
 
 /** Where a consumer was when its batch was read: see drizzle/functions/jobs/read_batch.sql. */

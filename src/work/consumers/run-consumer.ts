@@ -28,10 +28,11 @@ import {
 } from './batches.ts'
 import { blameFor, type Blame } from './blame.ts'
 import { afterCutOff, afterSuccess, leastMs, nothingLearnt, sizeWithin } from './pace.ts'
-import { warnOfRepeats, watchOpenBatch } from './warnings.ts'
+import { watchOpenBatch } from './watch-open-batch.ts'
 
 /** The code of a consumer. */
-export interface ConsumerCode extends ConsumerNames, Pick<BatchParts, 'client' | 'code' | 'timeoutMs'> {
+export interface ConsumerCode
+  extends ConsumerNames, Pick<BatchParts, 'client' | 'code' | 'timeoutMs' | 'sendsInReplay'> {
   batchSize: number
   maxAttempts: number
   around: Around | undefined
@@ -170,7 +171,7 @@ class ConsumerRun {
     const parts = { ...this.#consumer, db: this.#host.db, message: this.#message }
     const endWatch = watchOpenBatch(parts, batch)
     try {
-      return await warnOfRepeats(parts, batch, () => this.#apply(batch))
+      return await this.#apply(batch)
     } finally {
       if (await endWatch()) this.#wasNamed = true
     }

@@ -27,9 +27,9 @@ export interface LockHandle {
 }
 
 export const lockCalls: Calls<LockHandle> = {
-  tryAcquire: { options: 0, wakes: 'nobody', skipsDeclarations: true },
-  renew: { options: 1, wakes: 'nobody', skipsDeclarations: true },
-  release: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  tryAcquire: { options: 0, wakes: 'nobody', sends: false, skipsDeclarations: true },
+  renew: { options: 1, wakes: 'nobody', sends: false, skipsDeclarations: true },
+  release: { options: 1, wakes: 'nobody', sends: false, skipsDeclarations: true },
   // these can wait for long, so they must not hold up `close`
   acquire: { skipsDeclarations: true },
   with: { skipsDeclarations: true },

@@ -233,8 +233,8 @@ export interface QueueParts {
 }
 
 export const queueCalls: Calls<QueueHandle<unknown>> = {
-  send: { options: 1, wakes: 'queues', sends: true, nested: ['queue.send', 0, nestedOptions] },
-  sendMany: { options: 1, wakes: 'queues', sends: true, nested: ['queue.sendMany', 0, nestedOptions] },
+  send: { options: 1, wakes: 'queues', nested: ['queue.send', 0, nestedOptions] },
+  sendMany: { options: 1, wakes: 'queues', nested: ['queue.sendMany', 0, nestedOptions] },
   update: { options: 2, wakes: 'queues' },
   redrive: { options: 0, wakes: 'queues', anyTenant: true },
   // frees a key

@@ -23,7 +23,7 @@ export interface TopicHandle<Data> {
 }
 
 export const topicCalls: Calls<TopicHandle<unknown>> = {
-  publish: { options: 1, wakes: 'queues', sends: true, nested: ['topic.publish', 0, nestedOptions] },
+  publish: { options: 1, wakes: 'queues', nested: ['topic.publish', 0, nestedOptions] },
   bind: { options: 1, wakes: 'nobody' },
   unbind: { options: 1, wakes: 'nobody' },
   queues: { options: 0 },

@@ -181,7 +181,7 @@ async function publish(
   tenant?: string,
 ): Promise<TopicPublished> {
   const on = executorFor(db, options)
-  const wakes = wakesAfterCommit(options.tx)
+  const wakes = wakesAfterCommit(options.tx || undefined)
   const wake =
     wakes === undefined
       ? sql`${qualified(on, 'wake_queues')}(s.o_queue_ids)`

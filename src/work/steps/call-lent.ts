@@ -1,10 +1,15 @@
 import { scopeOf } from '../../postgres/db/adapters/lend.ts'
-import { warnOnce } from '../../base/errors/unknown-options.ts'
+import { guardWrites, type Guard } from '../../postgres/db/guard-writes.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import type { JobCode, RunHost } from './job-code.ts'
 import type { StepAttempt } from './step-attempt.ts'
 import type { StepContext } from './step.ts'
 import { cancelStatement, logMissingRights } from './stop-transaction.ts'
+
+interface LentParts extends Pick<Guard, 'refusesSends'> {
+  code: Pick<JobCode, 'name' | 'ports'>
+  host: RunHost
+}
 
 /** A transaction that is this old may be waiting for one that Millrace wasn't allowed to end. */
 const longMs = 15_000
@@ -16,7 +21,7 @@ const checked = new WeakSet<object>()
  * attempt is cut off, it rejects as soon as the transaction can roll back, whatever the function does.
  */
 export async function callLent(
-  { code, host: { db } }: { code: Pick<JobCode, 'name' | 'ports'>; host: RunHost },
+  { code, host: { db }, refusesSends }: LentParts,
   attempt: StepAttempt,
   tx: unknown,
   work: (tx: unknown, context: StepContext) => unknown,
@@ -25,22 +30,11 @@ export async function callLent(
   const scope = scopeOf(tx)!
   const { loan } = scope
   loan.mark = attempt.mark
-  // in Millrace's own transaction, such a call is refused
-  loan.onMissingTx = () => {
-    if (loan.isClosed || loan.outcome !== undefined) return
-    const advice =
-      'That commits on its own, and again whenever the transaction is repeated. Unless you mean that, pass `{ tx }`'
-    warnOnce(
-      log,
-      'tx',
-      `"${code.name}" sends or publishes without \`{ tx }\` inside its transaction. ${advice}`,
-    )
-  }
   const checkRights = (): void => void (checked.add(db), logMissingRights(db, log))
   const timer = checked.has(db) ? undefined : systemClock.setTimeout(checkRights, longMs)
   try {
     const result = await attempt.unlessCutOff(async () => {
-      const returned = await work(tx, attempt)
+      const returned = await guardWrites(loan, { db, refusesSends }, () => work(tx, attempt))
       await scope.idle()
       return returned
     })

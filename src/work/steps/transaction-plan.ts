@@ -29,6 +29,8 @@ interface Parts {
   host: RunHost
   /** The first statement of `work` marks the transaction, and fails if there is none. */
   marksItself?: boolean
+  /** It is a consumer's replay, which must not send again. */
+  refusesSends?: boolean
 }
 
 /** Over HTTP, each transaction opens a connection. Steps take turns on those as on a pool: four at a time. */

@@ -41,6 +41,18 @@ describeOnEveryDriver(
       expect(await write.look(store)).toEqual(before)
     })
 
+    it('Q3: keeps a write with `{ tx: false }` after its rollback, or says that its only session is taken', async () => {
+      const stream = store.stream('on-its-own')
+      await stream.configure({})
+      const regret = store.transaction(async () => {
+        await stream.publish({ type: 'a', data: 1 }, { tx: false })
+        throw new Error('changed my mind')
+      })
+      const hasOneSession = store.db.pool?.hasOneSession === true
+      await expect(regret).rejects.toThrow(hasOneSession ? '`{ tx: false }` on PGlite' : 'changed my mind')
+      expect((await stream.read()).events).toHaveLength(hasOneSession ? 0 : 1)
+    })
+
     it('R2: lets savepoints and other statements take turns', async () => {
       const stream = store.stream('turns')
       await stream.configure({})
@@ -110,8 +122,9 @@ describeOnEveryDriver(
     it('says how to pass the tx where it is passed wrongly', async () => {
       const event = { type: 'a', data: 1 }
       const wrong = { code: 'INVALID_INPUT', details: { field: 'tx' } }
+      const bare = store.transaction((tx) => store.stream('w1').publish(event, tx as never))
+      await expect(bare).rejects.toMatchObject({ ...wrong, message: expect.stringContaining('in an object') })
       await store.transaction(async (tx) => {
-        await expect(store.stream('w1').publish(event, tx as never)).rejects.toMatchObject(wrong)
         await expect(store.stream('w1').publish(event, { tx: store as never })).rejects.toMatchObject(wrong)
         await expect(store.stream('w1').publish({ ...event, tx } as never, { tx })).rejects.toMatchObject({
           message: 'tx is an option: pass `{ tx }` last',
@@ -179,6 +192,21 @@ describeOnEveryDriver('a batch', (given, { capabilities }) => {
     expect((await store.stream('orders').read({ after: offset - 1 })).events).toMatchObject([
       { data: 'o_1', offset },
     ])
+  })
+
+  it('Q3: stores nothing if an item throws while the list is built, or has `{ tx: false }`', async () => {
+    const [stream, event] = [store.stream('unbuilt'), { type: 'a', data: 1 }]
+    await stream.configure({})
+    const unbuilt = store.batch((tx) => [
+      stream.publish(event, { tx }),
+      // its failure must not end the process
+      stream.publish({ ...event, type: '' }, { tx }),
+      tx.insert(table).values([]),
+    ])
+    await expect(unbuilt).rejects.toThrow('values()')
+    const beside = store.batch(() => [stream.publish(event, { tx: false })])
+    await expect(beside).rejects.toThrow('in a batch, pass `{ tx }`')
+    expect((await stream.read()).events).toEqual([])
   })
 
   it('leaves nothing of any when one fails, whichever it is (Q3)', async () => {

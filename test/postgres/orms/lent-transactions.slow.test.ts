@@ -361,21 +361,6 @@ describe.each(Object.keys(kinds))('a %s', (kind) => {
     },
   )
 
-  it('warns once of a publish without `{ tx }`, and lets it commit', async () => {
-    const warn = vi.fn<(facts: object, message: string) => void>()
-    const app = shop.create({ log: { ...silentLog, warn } })
-    const [notices, source] = [app.stream(uniqueName()), poolFor(shop.url(), 1)]
-    const notify = (options?: object) => notices.publish({ type: 'n', data: 1 }, options)
-    const [careful, careless] = [(tx) => notify({ tx }), () => notify().then(() => notify())].map((handle) =>
-      kinds[kind](app, uniqueName(), { source }, { maxAttempts: 1 }, handle),
-    )
-    const warnings = () =>
-      warn.mock.calls.filter(([, message]) => message.includes('without `{ tx }`')).length
-    await app.start()
-    expect([await careful(), warnings()]).toEqual([null, 0])
-    expect([await careless(), await careless(), warnings()]).toEqual([null, null, 1])
-  })
-
   it.runIf(hasPackage('pg-cursor'))('C1 R2: gets its connection back from a cursor that hangs', async () => {
     const [app, rows] = [shop.create(), 'select * from pg_class']
     const readers = [

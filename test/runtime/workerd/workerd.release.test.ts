@@ -76,6 +76,10 @@ it('Q3 N5 R2: on Neon, requests publish in db.batch, and their jobs commit trans
       .toEqual(['ours', 'own', 'placed'])
   }
   await expect.poll(() => ask('select state from millrace.runs')).toEqual(['succeeded', 'succeeded'])
+
+  // `waitUntil` starts a call, and one that is dropped never runs
+  await worker.fetch(new Request('http://shop.test/careless', { headers: { 'cf-ray': '1' } }))
+  await expect.poll(() => ask('select order_id from shop.ledger where order_id > 2')).toEqual([4, 4])
 })
 
 it('C1 C4 C5: on Neon, a checksum that depends on order is exact through rollbacks, ended sessions, lost leases and rebuilds', async () => {

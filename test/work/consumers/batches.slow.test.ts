@@ -56,21 +56,21 @@ describe.each(Object.entries(ways))('in %s', (_, work) => {
     expect(JSON.stringify((await stream.info())!.readerProblems)).not.toContain('consumers skip')
   })
 
-  it('C4: tells a replay from new events, and warns of its sends once for each rebuild', async () => {
+  it('C4: tells a replay from new events', async () => {
     const seen: unknown[] = []
     const ledger = await open({
       batchSize: 2,
+      sendsInReplay: true,
       async before(amounts: number[], { tx, isReplay }) {
         seen.push([amounts, isReplay])
         await notices.publish({ type: 'sent', data: 1 }, { tx })
       },
     })
-    const { app, name, stream, consumer, pay, warnings } = ledger
+    const { app, name, stream, consumer, pay } = ledger
     const notices = app.stream(uniqueName())
     const offsets = await pay(1, 2, 3)
     await work(app)
     await consumer.reached(offsets[2]!)
-    expect(warnings('isReplay')).toEqual([])
     const queue = app.store.queue(`${name}.consumer`)
     await queue.configure({ paused: true })
     await expect.poll(async () => (await queue.stats()).leased).toBe(0)
@@ -79,9 +79,7 @@ describe.each(Object.entries(ways))('in %s', (_, work) => {
     await queue.configure({ paused: false })
     await consumer.reached(through)
     expect(seen.splice(0).join(' ')).toBe('1,2,false 3,false 1,2,true 3,true 4,false')
-    expect(warnings('isReplay')).toHaveLength(1)
-    await consumer.reached(await consumer.rebuild())
-    await expect.poll(() => warnings('isReplay')).toHaveLength(2)
+    expect((await notices.read()).events).toHaveLength(5)
 
     // as an earlier release has left it
     await shop.query('update millrace.offsets set applied_through = null where consumer = $1', [name])

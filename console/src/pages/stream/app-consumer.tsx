@@ -161,8 +161,8 @@ export function RebuildConsumer({ stream, name, events }: Named & { events: numb
         </p>
 
         <p>
-          <strong>Whatever the handler sends or publishes goes out again</strong>, unless it checks{' '}
-          <code>isReplay</code>.
+          <strong>A handler that sends or publishes must check</strong> <code>isReplay</code>, or the consumer
+          stops. With <code>sendsInReplay</code>, all of that goes out again.
         </p>
         <p>Events that were skipped come again, and can block it.</p>
       </Stack>

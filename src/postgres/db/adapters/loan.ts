@@ -67,6 +67,11 @@ export function runAs<T>(caller: Owner | Scope, work: () => Promise<T>): Promise
   return callers.run([caller, ...outer], work)
 }
 
+/** Keeps the caller's context in use until `work` has ended. Without any work, Node forgets it: see `createAsyncContext`. */
+export function keepCallers<T>(work: () => Promise<T>): Promise<T> {
+  return callers.run(callers.get() ?? [], work)
+}
+
 /** The scopes in which the caller runs, from the inside out. */
 export function callerScopes(): Scope[] {
   return callers.get()?.filter((one) => 'loan' in one) ?? []
@@ -100,8 +105,6 @@ export class Loan {
   lastStatement: string | undefined
   /** Called for each statement that comes too late. */
   onLate: (() => void) | undefined
-  /** Called when the borrower sends or publishes without `{ tx }`. */
-  onMissingTx: (() => void) | undefined
   readonly onClose = new Set<() => void>()
   /** Called when the owner takes over. */
   onReturn: (() => void) | undefined

@@ -42,7 +42,16 @@ const actions: Record<string, (value: number) => Promise<unknown>> = {
 }
 
 export default withMillrace(app, {
-  async fetch(request: Request): Promise<Response> {
+  async fetch(
+    request: Request,
+    _env: unknown,
+    context: { waitUntil(work: Promise<unknown>): void },
+  ): Promise<Response> {
+    if (request.url.endsWith('/careless')) {
+      void events.publish({ type: 'placed', data: 3 }, { tx: db })
+      context.waitUntil(events.publish({ type: 'placed', data: 4 }, { tx: db }))
+      return new Response()
+    }
     const action = actions[new URL(request.url).pathname]
     if (action !== undefined) return Response.json(await action(Number(await request.text())))
     const orderId = Number(await request.text())

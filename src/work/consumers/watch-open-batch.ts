@@ -1,9 +1,7 @@
-// What a consumer tells about a batch that hasn't failed.
 import type { Db } from '../../postgres/db/port.ts'
-import { watchSends } from '../../postgres/db/watch-sends.ts'
 import type { Held } from '../queues/message.ts'
 import type { BatchParts } from './apply-batch.ts'
-import { isReplay, noteBatch, remember, type Batch } from './batches.ts'
+import { noteBatch, type Batch } from './batches.ts'
 
 interface Parts extends Pick<BatchParts, 'name' | 'code' | 'timeoutMs'> {
   job: string
@@ -31,21 +29,4 @@ export function watchOpenBatch(parts: Parts, { place, events }: Batch): () => Pr
     noted = noteBatch(db, { job, maxAttempts: null }, message, place, failure).catch(() => true)
   }, stallMs)
   return () => (clock.clearTimeout(timer), noted ?? false)
-}
-
-/** Applies a batch. If a replay sends or publishes, it logs that, once for each rebuild. */
-export async function warnOfRepeats<T>(parts: Parts, batch: Batch, apply: () => Promise<T>): Promise<T> {
-  const { place } = batch
-  const replay = `${place.rebuild} ${place.appliedThrough}`
-  if (!isReplay(batch) || place.memory.warnedOf === replay) return apply()
-  let hasSent = false
-  const result = await watchSends(() => (hasSent = true), apply)
-  if (!hasSent) return result
-  parts.code.ports.log.warn(
-    { consumer: parts.name },
-    'A consumer has sent or published for events that it had applied before, which may repeat what went out then. Check `isReplay` to send nothing for them, or record what was sent in a table to send only what is new',
-  )
-  // at worst, it is logged again
-  await remember(parts.db, parts.job, place, { warnedOf: replay }).catch(() => {})
-  return result
 }

@@ -1,0 +1,134 @@
+// Users' code in a lent transaction can make calls that would outlast its rollback, or repeat what a consumer has sent before.
+// Such a call is refused, and fails the transaction even if its error is caught: otherwise the rows would commit without it.
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import type { Log } from '../../base/ports/ports.ts'
+import { systemClock } from '../../base/ports/system-ports.ts'
+import { isTransaction } from './adapters/clients.ts'
+import { isHttpDatabase } from './adapters/http-database.ts'
+import { callerScopes, keepCallers, type Loan } from './adapters/loan.ts'
+import { isKnownPool } from './client-internals.ts'
+import type { Db, TxOption } from './port.ts'
+
+/** A public call, as it is made. */
+export interface GuardedCall {
+  name: string
+  options: TxOption | undefined
+  /** It is a write that takes `{ tx }`. */
+  needsTx: boolean
+  /** A replay must not repeat it. */
+  sends: boolean
+  db(): Db
+}
+
+/** Which calls a transaction refuses. */
+export interface Guard {
+  db: Db
+  /** Calls on another store are none of its business. */
+  isForOneStore?: boolean
+  /** It refuses all that sends, also with `{ tx }`. */
+  refusesSends?: boolean | undefined
+}
+
+/** Each returns why a call is refused. */
+const guards = new WeakMap<Loan, (call: GuardedCall) => MillraceError | undefined>()
+
+/**
+ * Branches of `Promise.all` go on after a rollback, and timers after a replay. They are refused for this long, and no longer,
+ * because a connection or a loop that was started in the transaction keeps its context for good.
+ */
+const lingerMs = 10_000
+
+/** Runs users' code that has borrowed a transaction, and checks its calls. */
+export function guardWrites<T>(loan: Loan, guard: Guard, work: () => T): Promise<Awaited<T>> {
+  let isRunning = true
+  let isLingering = false
+  guards.set(loan, (call) => {
+    if (guard.refusesSends && call.sends && (isRunning || isLingering)) return sendsAgain(call.name)
+    const mayRollBack = loan.outcome !== 'resolved' && (isRunning || isLingering || !loan.isClosed)
+    return mayRollBack ? outsideOf(loan, guard, call) : undefined
+  })
+  function linger(): Promise<void> {
+    isLingering = true
+    return new Promise<void>((resolve) => {
+      Object(systemClock.setTimeout(resolve, lingerMs)).unref?.()
+    }).then(() => void (isLingering = false))
+  }
+  // after a timeout, `work` outlives its loan
+  return keepCallers(async (): Promise<Awaited<T>> => {
+    let mayCommit = false
+    try {
+      const result = await work()
+      mayCommit = !loan.isClosed && loan.misuse === undefined
+      return result
+    } finally {
+      isRunning = false
+      if (!mayCommit || guard.refusesSends) void keepCallers(linger)
+    }
+  })
+}
+
+/** The answer to a call that a surrounding transaction refuses. Undefined: none does. */
+export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undefined {
+  for (const { loan } of callerScopes()) {
+    const err = guards.get(loan)?.(call)
+    if (err === undefined) continue
+    if (isOpen(loan)) loan.misuse ??= err
+    else log.error({ err }, 'A call came after its transaction had ended, and was refused')
+    const refused = Promise.reject(err)
+    // it is reported either way, so a call that nobody awaits needn't end the process
+    refused.catch(() => {})
+    return refused
+  }
+  return undefined
+}
+
+function isOpen(loan: Loan): boolean {
+  return !loan.isClosed && loan.outcome === undefined
+}
+
+function outsideOf(loan: Loan, guard: Guard, call: GuardedCall): MillraceError | undefined {
+  const { name, options } = call
+  const tx = options?.tx
+  if (tx === false) {
+    const { pool } = guard.db
+    if (!isOpen(loan) || pool?.hasOneSession !== true || pool.id !== call.db().pool?.id) return undefined
+    return new MillraceError(
+      'TRANSACTION_UNSUPPORTED',
+      `${name} can't use \`{ tx: false }\` on PGlite, whose single session the open transaction is using: call it before or after the transaction, or use a Postgres server`,
+    )
+  }
+  if (!call.needsTx || (tx !== undefined && !isWholeDatabase(tx))) return undefined
+  if (guard.isForOneStore && call.db().drizzle !== guard.db.drizzle) return undefined
+  const missing = isTransaction(options) ? 'must be passed in an object' : 'is missing'
+  const problem = tx === undefined ? missing : 'is the whole database'
+  return refusal(
+    'tx',
+    `${problem}: inside a transaction, ${name} would commit on its own, even after a rollback. Pass the transaction's \`{ tx }\`, or \`{ tx: false }\` if you mean that`,
+  )
+}
+
+/** Only where that is certain: an app's own client may pass its statements on to the current transaction. */
+function isWholeDatabase(tx: object): boolean {
+  return isHttpDatabase(tx) || isKnownPool(Object(tx).$client ?? tx)
+}
+
+/** For a consumer that replays events. @param what has been called or written */
+export function sendsAgain(what: string): MillraceError {
+  return refusal(
+    'sendsInReplay',
+    `is not set: in a rebuild or a replay, ${what} would take effect again. Leave it out if \`isReplay\` is true, or give the consumer \`sendsInReplay: true\` if you mean that`,
+  )
+}
+
+const refusals = new WeakSet<object>()
+
+function refusal(field: string, problem: string): MillraceError {
+  const error = invalidInput(field, problem)
+  refusals.add(error)
+  return error
+}
+
+/** Whether an error is a guard's, so that only a change of the code can end it. */
+export function isGuardsRefusal(error: object): boolean {
+  return refusals.has(error)
+}

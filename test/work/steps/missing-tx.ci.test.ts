@@ -1,0 +1,178 @@
+// Careless calls inside a transaction, and the correct programs beside them.
+import { setTimeout as pause } from 'node:timers/promises'
+import { neon } from '@neondatabase/serverless'
+import { drizzle as overHttp } from 'drizzle-orm/neon-http'
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
+import { kinds as borrowers } from '../../postgres/orms/support/borrowers.ts'
+import { uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
+import { poolFor, send } from './support/clients.ts'
+
+const shop = useLendingShop()
+const once = { maxAttempts: 1, backoff: { baseMs: 3_600_000 } }
+const ignore = () => {}
+
+const kinds = {
+  ...borrowers,
+  transaction: (app, _name, _client, _options, handle) => () =>
+    app.store.transaction(handle).then(() => null, String),
+}
+
+function gate() {
+  let open = ignore
+  const opened = new Promise<void>((resolve) => (open = resolve))
+  return { open, opened }
+}
+
+describe.each([
+  ['step', 'its own db', 'a started app'],
+  ['step', 'no db', 'drains'],
+  ['consumer', 'its own db', 'drains'],
+  ['consumer', 'no db', 'a started app'],
+  ['transaction', 'no db', 'a started app'],
+])('a %s with %s, in %s', (kind, client, way) => {
+  /** Runs each program in a transaction of its own, which first writes a row. */
+  async function play(programs: Record<string, (given) => unknown>, options = {}) {
+    const error = vi.fn<(facts: object, message: string) => void>()
+    const app = shop.create({ log: { ...silentLog, error } })
+    const [table, pool] = [`public.${uniqueName()}`, poolFor(shop.url(), 4)]
+    await shop.query(`create table ${table} (title text)`)
+    const source = client === 'no db' ? undefined : drizzle({ client: pool })
+    const notices = app.stream(uniqueName())
+    const job = app.job(uniqueName(), {}, ignore)
+    const publishing = (type: string) => (given?: object) => notices.publish({ type, data: 1 }, given)
+    const starts = Object.entries(programs).map(([title, program]) => {
+      const start = kinds[kind](app, uniqueName(), { source }, { ...once, ...options }, async (tx) => {
+        await send(tx, `insert into ${table} values ('${title}')`)
+        await program({ tx, app, job, pool, notices, publish: publishing(title) })
+      })
+      return async () => [title, await start()]
+    })
+    await notices.configure({})
+    await ways[way]!(app)
+    return {
+      publish: publishing('outside'),
+      logged: () => error.mock.calls.map(([, message]) => message),
+      run: async () => Object.fromEntries(await Promise.all(starts.map((start) => start()))),
+      rows: async () => (await shop.query(`select title from ${table} order by 1`)).map(({ title }) => title),
+      events: async () => (await notices.read()).events.map(({ type }) => type).toSorted(),
+    }
+  }
+
+  it('Q3 R2 C1: refuses a write without its `tx`, and rolls back whatever becomes of the error', async () => {
+    const { run, rows, events } = await play({
+      awaited: ({ publish }) => publish(),
+      all: ({ publish, tx }) => Promise.all([publish({ tx }), publish()]),
+      caught: ({ publish }) => publish().catch(ignore),
+      forgotten: ({ publish }) => void publish(),
+      undefined: ({ publish }) => publish({ tx: undefined }),
+      send: ({ job }) => job.send(),
+      cancel: ({ job }) => job.cancel(1).catch(ignore),
+      pool: ({ publish, pool }) => publish({ tx: pool }),
+      drizzle: ({ publish, pool }) => publish({ tx: drizzle({ client: pool }) }),
+      neon: ({ publish }) => publish({ tx: overHttp({ client: neon(shop.url()) }) }).catch(ignore),
+    })
+    for (const [title, error] of Object.entries(await run()))
+      expect(`${title}: ${error}`).toMatch(/\.(publish|send|cancel) would commit on its own.*`{ tx: false }`/)
+    expect([await rows(), await events()]).toEqual([[], []])
+  })
+
+  it('Q3: lets a call with `{ tx: false }` commit on its own', async () => {
+    const { run, rows, events } = await play({
+      async kept({ app, job, notices, publish }) {
+        await publish({ tx: false })
+        const { id } = await job.send(undefined, { tx: false, delayMs: 3_600_000 })
+        expect(await job.cancel(id, { tx: false })).toBe(true)
+        expect(await app.store.lock(uniqueName()).tryAcquire({ tx: false, ttlMs: 1_000 })).toBeTruthy()
+        expect((await notices.read({}, { tx: false })).events).not.toEqual([])
+      },
+      undone: ({ publish }) => publish({ tx: false }).then(() => Promise.reject(new Error('regret'))),
+    })
+    expect(await run()).toEqual({ kept: null, undone: expect.stringContaining('regret') })
+    expect([await rows(), await events()]).toEqual([['kept'], ['kept', 'undone']])
+  })
+
+  it('leaves alone a concurrent request, and a timer that fires after the commit', async () => {
+    const [begun, answered, committed] = [gate(), gate(), gate()]
+    let later: Promise<unknown> | undefined
+    const {
+      run,
+      rows,
+      events,
+      publish: outside,
+      logged,
+    } = await play({
+      async careful({ publish, tx }) {
+        later = committed.opened.then(() => pause(0)).then(() => publish())
+        begun.open()
+        await answered.opened
+        await publish({ tx })
+      },
+    })
+    const running = run()
+    await begun.opened.then(() => outside()).finally(answered.open)
+    expect(await running).toEqual({ careful: null })
+    committed.open()
+    // another transaction keeps the context in use
+    await play({ other: () => later }).then((other) => other.run())
+    expect([await rows(), await events(), logged()]).toEqual([
+      ['careful'],
+      ['careful', 'careful', 'outside'],
+      [],
+    ])
+  })
+
+  it('Q3: refuses a branch that goes on after the rollback, but not for good', async () => {
+    const timers = vi.spyOn(systemClock, 'setTimeout')
+    onTestFinished(() => timers.mockRestore())
+    const [soon, late] = [gate(), gate()]
+    const calls: Promise<unknown>[] = []
+    const { run, events, logged } = await play({
+      branch({ publish }) {
+        calls.push(...[soon, late].map(({ opened }) => opened.then(() => publish())))
+        return Promise.all([...calls, Promise.reject(new Error('regret'))])
+      },
+    })
+    expect(await run()).toEqual({ branch: expect.stringContaining('regret') })
+    soon.open()
+    await expect(calls[0]).rejects.toThrow('would commit on its own')
+    expect([await events(), logged()]).toEqual([
+      [],
+      expect.arrayContaining([expect.stringContaining('was refused')]),
+    ])
+    for (const [fire, ms] of timers.mock.calls) if (ms === 10_000 && fire.name === '') fire()
+    await pause(0).then(late.open)
+    await calls[1]
+    expect(await events()).toEqual(['branch'])
+  })
+
+  if (kind === 'transaction') return
+
+  it('Q3: refuses code that wakes up after its timeout', async () => {
+    const woken = gate()
+    let call: Promise<unknown> | undefined
+    const { run, events } = await play(
+      { hang: ({ publish }) => (call = woken.opened.then(() => publish())) },
+      { timeoutMs: 1_000 },
+    )
+    expect(await run()).toEqual({ hang: expect.stringContaining('took longer') })
+    woken.open()
+    await expect(call).rejects.toThrow('would commit on its own')
+    expect(await events()).toEqual([])
+  })
+})
+
+it('lets a job publish after its transaction step, also if that has failed', async () => {
+  const app = shop.create()
+  const [notices, db] = [app.stream(uniqueName()), poolFor(shop.url(), 2)]
+  const job = app.job(uniqueName(), {}, async ({ step }) => {
+    await step.transaction('good', db, ignore)
+    await notices.publish({ type: 'done', data: 1 })
+    await step.transaction('bad', db, () => Promise.reject(new Error('regret')), once).catch(ignore)
+    await step.run('tell', () => notices.publish({ type: 'failed', data: 1 }))
+  })
+  await app.start()
+  await job.result((await job.send()).id)
+  expect((await notices.read()).events).toMatchObject([{ type: 'done' }, { type: 'failed' }])
+})
