@@ -187,7 +187,7 @@ function declaredOtherwise(kind: string, name: string): Error {
   const instead = kind === 'stream' ? `, or get one with \`app.stream('${name}')\`` : ''
   return invalidInput(
     'name',
-    `is taken: the app already has a ${kind} "${name}" with other options. Declare it once, and share its handle${instead}`,
+    `is taken: the app already has a ${kind} "${name}" with other options. Declare it once, and share its handle${instead}. For a hot reload, set NODE_ENV=development`,
   )
 }
 
