@@ -1,6 +1,7 @@
 import { isDots } from '../base/errors/text.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
-import { uncached } from '../base/ports/uncached.ts'
+import { rethrowNextSignal } from '../base/errors/next-signal.ts'
+import { uncached, uniqueAccept } from '../base/ports/uncached.ts'
 import { errorOfAnswer, type Answer } from './answer-error.ts'
 import { ownProblem } from './own-problem.ts'
 import type { ClientOptions } from './types.ts'
@@ -50,6 +51,7 @@ export function createSend(options: ClientOptions): Send {
       method,
       headers: {
         ...authorization,
+        accept: uniqueAccept('*/*'),
         // also without a body, because SvelteKit takes a write without a type for a form of another site
         ...(method === 'GET' ? {} : { 'content-type': request.contentType ?? 'application/json' }),
         ...(idempotencyKey === undefined ? {} : { 'idempotency-key': headerSafe(idempotencyKey) }),
@@ -59,6 +61,7 @@ export function createSend(options: ClientOptions): Send {
     }
     const query = queryText(request.query)
     const answer = await exchange(fetch, `${base}${request.path}${query}`, init).catch((error: unknown) => {
+      rethrowNextSignal(error)
       throw unanswered(error, { base, signal: request.signal, late: timeout.aborted ? timeoutMs : null })
     })
     if ((answer.status >= 200 && answer.status < 300) || answer.status === request.alsoOk) return answer

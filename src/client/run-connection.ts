@@ -1,6 +1,6 @@
 import type { LiveRun } from '../base/api/job.ts'
 import type { OutputPage } from '../base/api/output.ts'
-import { uncached } from '../base/ports/uncached.ts'
+import { uncached, uniqueAccept } from '../base/ports/uncached.ts'
 
 /** Over HTTP/1.1, a browser has six connections to a server, and the page needs some for itself. Further runs are polled. */
 const maxStreams = 2
@@ -36,7 +36,7 @@ export function createRunConnection(url: string): RunConnection {
     const request = (accept: string, until: AbortSignal): Promise<Response> =>
       uncached(() =>
         fetch(`${url}/v1/run${after === undefined ? '' : `?after=${after}`}`, {
-          headers: { authorization: `Bearer ${token}`, accept },
+          headers: { authorization: `Bearer ${token}`, accept: uniqueAccept(accept) },
           signal: until,
         }),
       )

@@ -1,5 +1,5 @@
 import type { Clock, Log, Ports } from './ports.ts'
-import { uncached } from './uncached.ts'
+import { nonce, uncached } from './uncached.ts'
 
 const startedAt = performance.timeOrigin
 
@@ -25,7 +25,11 @@ export function createSystemPorts(log: Log = silentLog): Ports {
     clock: systemClock,
     random: Math.random,
     log,
-    // Called directly, fetch would lose its `this` on workerd ("Illegal invocation").
-    fetch: (input, init) => uncached(() => globalThis.fetch(input, init)),
+    fetch(input, init) {
+      // a fragment is part of the key of Next.js's cache, but the receiver never sees it
+      const unique = input instanceof Request ? input : `${input}#${nonce()}`
+      // Called directly, fetch would lose its `this` on workerd ("Illegal invocation").
+      return uncached(() => globalThis.fetch(unique, init))
+    },
   }
 }

@@ -6,7 +6,7 @@ import { numbered, textCast, type Statement } from './adapters/statement-text.ts
 import { noteId } from './adapters/transaction-id.ts'
 import { TextStatement } from './fixed-statement.ts'
 import { quotedName } from './sql-text.ts'
-import { translateError } from './translate-error.ts'
+import { rethrowWrappedSignal, translateError } from './translate-error.ts'
 
 /** An argument of a function. */
 export type Argument = string | number | null
@@ -37,6 +37,7 @@ export async function callFunction(
     noteId(tx, transactionId)
     return rest
   } catch (error) {
+    rethrowWrappedSignal(error)
     throw translateError(error)
   }
 }

@@ -1,13 +1,13 @@
 // Drizzle's `batch` asks each item for its statement without waiting, but ours are only ready after schemas, hashes and
 // declarations. So we wrap the `batch` of its session class. A list without a call of ours passes through as it is.
 import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
-import { uncached } from '../../base/ports/uncached.ts'
+import { uncached, uniqueStatement } from '../../base/ports/uncached.ts'
 import { asDrizzle } from './adapters/as-drizzle.ts'
 import { hasMethod, senderOf, type Transaction } from './adapters/clients.ts'
 import { isHttpDatabase, type BatchDatabase, type BatchSession } from './adapters/http-database.ts'
 import { cutAtParameters } from './adapters/statement-text.ts'
 import { asCallersBatch, retryingOutdated } from './batch.ts'
-import { causes, translateError } from './translate-error.ts'
+import { causes, rethrowWrappedSignal, translateError } from './translate-error.ts'
 
 /** A call that waits for a batch, or to be awaited. */
 export interface HeldCall {
@@ -87,7 +87,7 @@ export function onItsOwn(db: BatchDatabase): Transaction {
 
 /** A query of the caller's database. It only runs if it is awaited. */
 function queryOf(db: BatchDatabase, text: string, values: unknown[]): PromiseLike<unknown> {
-  return senderOf(db)(cutAtParameters(text, values))
+  return senderOf(db)(cutAtParameters(isHttpDatabase(db) ? uniqueStatement(text) : text, values))
 }
 
 /** A query of the batch, and who waits for its answer. */
@@ -117,6 +117,7 @@ function commit(items: readonly unknown[], calls: Calls, send: BatchSession['bat
       parts.forEach(({ resolve }, at) => resolve(answers[at]))
     } catch (error) {
       await Promise.allSettled(started.map(async ({ part }) => (await part)?.reject(error)))
+      rethrowWrappedSignal(error)
       // the errors of the caller's own queries stay as Drizzle throws them
       throw [...causes(error)].some(({ code }) => String(code).startsWith('MR'))
         ? translateError(error)

@@ -4,7 +4,7 @@ import { forRawRows } from './adapters/as-drizzle.ts'
 import { TextStatement } from './fixed-statement.ts'
 import type { DrizzlePg, Executor } from './port.ts'
 import { qualifyFunctions } from './qualify-functions.ts'
-import { translateError } from './translate-error.ts'
+import { rethrowWrappedSignal, translateError } from './translate-error.ts'
 
 /** The schema-qualified name of one of our functions, procedures or tables, for a `sql` template. */
 export function qualified(on: Executor, name: string): SQL {
@@ -63,6 +63,7 @@ export async function translated<T>(query: PromiseLike<T>): Promise<T> {
     // the caller's `tx` may be a client over HTTP
     return await uncached(() => limitsBySession.get(Object(query).session)?.(query) ?? query)
   } catch (error) {
+    rethrowWrappedSignal(error)
     throw translateError(error)
   }
 }

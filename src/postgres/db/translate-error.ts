@@ -1,6 +1,7 @@
 import type { ErrorCode } from '../../base/errors/codes.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
 import { isMillraceError, MillraceError, type JsonSafe } from '../../base/errors/millrace-error.ts'
+import { rethrowNextSignal } from '../../base/errors/next-signal.ts'
 import { connectionAdvice } from './address/connection-advice.ts'
 import { readNeonError } from './neon-error.ts'
 
@@ -194,6 +195,11 @@ export function* causes(error: unknown): Generator<Record<string, unknown>> {
     const { cause, sourceError } = current as Record<string, unknown>
     current = cause ?? sourceError
   }
+}
+
+/** Call it before you translate the error of a statement that may have gone through `fetch`. Neon's driver and Drizzle wrap what that throws. */
+export function rethrowWrappedSignal(error: unknown): void {
+  for (const cause of causes(error)) rethrowNextSignal(cause)
 }
 
 function findPostgresError(error: unknown): PostgresError | undefined {

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -11,12 +11,17 @@ import { overNeon } from '../../support/database-routes.ts'
 import { freePort } from '../../support/free-port.ts'
 import { freshProject } from './support/fresh-project.ts'
 
-/** Each has settings with which Next.js 15 or 16 caches `fetch`. */
+/** There is one for each value of `fetchCache`. */
 const routes = {
   'force-dynamic': 'GET',
   'default-cache-get': 'GET',
   'default-cache-post': 'POST',
   'force-cache': 'POST',
+  'only-cache': 'POST',
+  auto: 'POST',
+  'default-no-store': 'POST',
+  'only-no-store': 'POST',
+  'force-no-store': 'POST',
 }
 
 /** Starts a server that answers with the number of requests so far, and returns its address. */
@@ -29,7 +34,7 @@ async function startCounter(): Promise<string> {
 }
 
 /** Builds the app in `folder` while the stream `orders` has one event, publishes a second one, and starts the app. */
-async function buildAndStart(cwd: string, folder = '.') {
+async function buildAndStart(cwd: string, folder: string, isWrapped: boolean) {
   const api = await startApiServer()
   onTestFinished(() => api.close())
   const store = createMillrace({ db: api.db })
@@ -39,7 +44,9 @@ async function buildAndStart(cwd: string, folder = '.') {
     API_KEY: api.rootKey,
     COUNTER_URL: await startCounter(),
     PORT: String(await freePort()),
+    WRAP_FETCH: isWrapped ? 'yes' : '',
   }
+  rmSync(join(cwd, folder, '.next/cache/fetch-cache'), { recursive: true, force: true })
   await store.stream('orders').publish({ type: 'placed', data: 1 })
   await runProgram(cwd, ['npx', 'next', 'build', folder], env)
   await store.stream('orders').publish({ type: 'placed', data: 2 })
@@ -57,35 +64,44 @@ describe.each([15, 16])('the data cache of Next.js %i', (major) => {
     if (major === 15) await runProgram(cwd, ['npm', 'install', '--ignore-scripts', 'next@15.5.31'])
   })
 
-  it("answers and keeps none of Millrace's requests, and a static page stays static", async () => {
-    const { store, ask, ordersOn } = await buildAndStart(cwd)
+  it.each(['without', 'with'])(
+    "%s a wrapper around `fetch`, answers none of Millrace's requests, and each page stays static or dynamic",
+    async (wrapper) => {
+      const isWrapped = wrapper === 'with'
+      const { store, ask, ordersOn } = await buildAndStart(cwd, '.', isWrapped)
 
-    for (const [route, method] of Object.entries(routes)) {
-      const reads: Record<string, number>[] = []
-      for (let sent = 0; sent < 3; sent++) reads.push(JSON.parse(await ask(route, method)))
-      const found: Record<string, string> = {}
-      for (const way of Object.keys(reads[0]!)) {
-        const { events } = await store.stream(`${route}.${way}`).read()
-        found[way] = `stored ${events.length}, read ${reads.map((read) => read[way]).join(' ')}`
+      for (const [route, method] of Object.entries(routes)) {
+        const reads: Record<string, number>[] = []
+        for (let sent = 0; sent < 3; sent++) reads.push(JSON.parse(await ask(route, method)))
+        const found: Record<string, string> = {}
+        for (const way of Object.keys(reads[0]!)) {
+          const { events } = await store.stream(`${route}.${way}`).read()
+          found[way] = `stored ${events.length}, read ${reads.map((read) => read[way]).join(' ')}`
+        }
+        const wanted = Object.fromEntries(Object.keys(found).map((way) => [way, 'stored 3, read 1 2 3']))
+        expect.soft(found, route).toEqual(wanted)
+        expect.soft((await store.queue(route).stats()).ready, `messages of ${route}`).toBe(3)
       }
-      const wanted = Object.fromEntries(Object.keys(found).map((way) => [way, 'stored 3, read 1 2 3']))
-      expect.soft(found, route).toEqual(wanted)
-      expect.soft((await store.queue(route).stats()).ready, `messages of ${route}`).toBe(3)
-    }
 
-    expect.soft(await ordersOn('static')).toBe('orders: 1, 1')
+      expect.soft(await ordersOn('static')).toBe('orders: 1, 1')
+      expect.soft(await ordersOn('no-store')).toBe('orders: 2, 2')
+      expect.soft(await ordersOn('no-store-client')).toBe('orders: 2')
+      expect.soft(await ordersOn('no-store-app')).toBe('orders: 2')
 
-    const folder = join(cwd, '.next/cache/fetch-cache')
-    const countFiles = (): number => (existsSync(folder) ? readdirSync(folder).length : 0)
-    expect.soft(countFiles(), 'cached responses').toBe(0)
-    // the app's own `fetch` keeps its cache
-    expect(await ask('own-fetch', 'POST')).toBe('1')
-    await expect.poll(countFiles).toBeGreaterThan(0)
-    expect(await ask('own-fetch', 'POST')).toBe('1')
-  })
+      const folder = join(cwd, '.next/cache/fetch-cache')
+      const countFiles = (): number => (existsSync(folder) ? readdirSync(folder).length : 0)
+      const before = countFiles()
+      // behind the wrapper, the files prove that only the requests' uniqueness was at work
+      expect.soft(before > 0, 'has stored responses').toBe(isWrapped)
+      // the app's own `fetch` keeps its cache
+      expect(await ask('own-fetch', 'POST')).toBe('1')
+      await expect.poll(countFiles).toBeGreaterThan(before)
+      expect(await ask('own-fetch', 'POST')).toBe('1')
+    },
+  )
 
   it.runIf(major >= 16)('with `cacheComponents`, a read in `Suspense` runs for each request', async () => {
-    const { ordersOn } = await buildAndStart(cwd, 'cache-components')
+    const { ordersOn } = await buildAndStart(cwd, 'cache-components', false)
     expect(await ordersOn('')).toBe('orders: 2, 2')
   })
 })

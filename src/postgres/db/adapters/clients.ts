@@ -2,6 +2,7 @@
 import { entityKind, sql } from 'drizzle-orm'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
+import { uncached, uniqueStatement } from '../../../base/ports/uncached.ts'
 import { isHttpBatch } from '../batch.ts'
 import type { DrizzlePg } from '../port.ts'
 import { transactionEnded } from '../transaction-ended.ts'
@@ -66,6 +67,7 @@ const senders: [matches: (value: unknown) => boolean, (client: never) => Send][]
   [(value) => hasMethod(value, '$queryRawUnsafe'), overPrisma],
   [(value) => hasMethod(value, 'withoutPlugins'), overKysely],
   [(value) => hasMethod(value, 'createQueryBuilder'), overTypeOrm],
+  [isNeonFunction, overNeonFunction],
   [(value) => hasMethod(value, 'query'), overQuery],
   [(value) => hasMethod(value, 'unsafe'), overPostgresJs],
   [(value) => hasMethod(value, 'raw'), overKnex],
@@ -89,6 +91,11 @@ export function isDrizzle(value: unknown): value is DrizzlePg {
 /** Whether a value is a client or a transaction of Prisma 8, which shares no method with earlier versions. */
 export function isPrisma8(value: unknown): boolean {
   return hasMethod(value, 'query') && hasMethod(Object(value).raw, 'sql')
+}
+
+/** Whether a value is what `neon()` returns, which sends each statement with `fetch`. */
+function isNeonFunction(value: unknown): boolean {
+  return typeof value === 'function' && hasMethod(value, 'query') && hasMethod(value, 'transaction')
 }
 
 /** The name of a client that we know, but don't support. Its methods may pass for those of another. */
@@ -155,6 +162,11 @@ function overQuery(client: QueryClient): Send {
   // a client of `pg` queues statements itself, but warns that it will stop doing so
   const inTurn = createTurns()
   return (statement) => inTurn(() => send(statement))
+}
+
+function overNeonFunction(client: QueryClient): Send {
+  return async (statement) =>
+    uncached(() => client.query(uniqueStatement(numbered(statement)), statement.values))
 }
 
 /** Query runners of TypeORM whose statements take turns in a loan. A queue above that would hold up those of a savepoint. */

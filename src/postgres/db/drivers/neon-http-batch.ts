@@ -1,6 +1,6 @@
 import { preparationsOf, retryingOutdated, startBatch } from '../batch.ts'
 import type { BatchResults, BatchWork, DrizzlePg } from '../port.ts'
-import { translateError, translateSharedError } from '../translate-error.ts'
+import { rethrowWrappedSignal, translateError, translateSharedError } from '../translate-error.ts'
 
 /** The part of Neon's query function that a batch needs. */
 export interface BatchClient {
@@ -84,6 +84,7 @@ async function answer(client: BatchClient, statements: readonly Statement[]): Pr
     const answers = await client.transaction(queries, { isolationLevel: 'ReadCommitted' })
     for (const [index, { resolve }] of statements.entries()) resolve(answers[index])
   } catch (error) {
+    rethrowWrappedSignal(error)
     const areOurs = statements.every(({ text }) => text.includes(`"${schema}".`))
     throw areOurs ? translateError(error) : translateSharedError(error, schema)
   }

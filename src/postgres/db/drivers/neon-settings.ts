@@ -1,7 +1,7 @@
 import type { HTTPQueryOptions } from '@neondatabase/serverless'
 import { within } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
-import { uncached } from '../../../base/ports/uncached.ts'
+import { uncached, uniqueStatement } from '../../../base/ports/uncached.ts'
 import type { DrizzlePg } from '../port.ts'
 import { limitOwnStatements } from '../run.ts'
 import { setUsualSettings, type SettingsGuard } from '../settings-guard.ts'
@@ -24,13 +24,15 @@ export function guardedQuery(
   guard: SettingsGuard,
   { text, values, options }: { text: string; values: unknown[]; options: HTTPQueryOptions<boolean, boolean> },
 ): Promise<unknown> {
-  const query = client.query(text, values, options)
+  const queryOf = (sent: string): ReturnType<NeonClient['query']> =>
+    client.query(uniqueStatement(sent), values, options)
+  const query = queryOf(text)
   query.execute = () =>
     uncached(() =>
       guard(text, {
-        alone: (sent) => client.query(sent, values, options),
+        alone: queryOf,
         async inTransaction(sent) {
-          const queries = [client.query(setUsualSettings), client.query(sent, values, options)]
+          const queries = [client.query(setUsualSettings), queryOf(sent)]
           const answers = await client.transaction(queries, { ...options, isolationLevel: 'ReadCommitted' })
           return answers[1]!
         },

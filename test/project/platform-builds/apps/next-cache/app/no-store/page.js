@@ -1,0 +1,3 @@
+export { Orders as default } from '../../lib/ways.js'
+
+export const fetchCache = 'force-no-store'
