@@ -53,7 +53,9 @@ describe('a request of Neon by fetch', () => {
     const sent: Sent[] = []
     vi.stubGlobal('fetch', async (input: string, init: RequestInit) => {
       const headers = Object.fromEntries([...new Headers(init.headers)].filter(meaningful))
-      sent.push({ url: input, method: init.method, headers, body: JSON.parse(String(init.body)) })
+      // each statement ends with a comment that makes it unique
+      const body: unknown = JSON.parse(String(init.body).replaceAll(/ \/\* [\d.-]+ \*\//g, ''))
+      sent.push({ url: input, method: init.method, headers, body })
       return Response.json({ fields: [], rows: [], command: 'SELECT', rowCount: 0 })
     })
     await someStatements(open({ url }))

@@ -51,7 +51,8 @@ export class DrivenEndpoints {
     const arrival: Arrival = {
       ...{
         to: new URL(url).hostname.split('.')[0]!,
-        url,
+        // no fragment is sent
+        url: url.split('#')[0]!,
         sender,
         // as a server reads them, whatever their spelling
         headers: Object.fromEntries(
