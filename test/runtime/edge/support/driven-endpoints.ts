@@ -51,8 +51,7 @@ export class DrivenEndpoints {
     const arrival: Arrival = {
       ...{
         to: new URL(url).hostname.split('.')[0]!,
-        // no fragment is sent
-        url: url.split('#')[0]!,
+        url,
         sender,
         // as a server reads them, whatever their spelling
         headers: Object.fromEntries(

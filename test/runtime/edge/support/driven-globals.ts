@@ -78,7 +78,14 @@ export function driveGlobals(): DrivenGlobals {
     'clearTimeout',
     () => (timer: NodeJS.Timeout) => (timer instanceof DrivenTimer ? timer.clear() : realClear(timer)),
   )
-  replaceCall(globalThis, 'fetch', ({ ports }) => ports.fetch)
+  // like the real one, it sends no fragment
+  replaceCall(
+    globalThis,
+    'fetch',
+    ({ ports }) =>
+      (url, init) =>
+        ports.fetch(typeof url === 'string' ? url.split('#')[0]! : url, init),
+  )
   replaceCall(performance, 'now', ({ ports }) => ports.clock.now)
   replaceCall(Math, 'random', ({ ports }) => ports.random)
   replaceCall(Client.prototype, 'dispatch', dispatchFrom)
