@@ -83,7 +83,7 @@ export function driveGlobals(): DrivenGlobals {
     globalThis,
     'fetch',
     ({ ports }) =>
-      (url, init) =>
+      (url: string | Request, init?: RequestInit) =>
         ports.fetch(typeof url === 'string' ? url.split('#')[0]! : url, init),
   )
   replaceCall(performance, 'now', ({ ports }) => ports.clock.now)
