@@ -71,7 +71,13 @@ async function consumeWith({ source: db }: Orm, url: string): Promise<unknown[]>
   let failures = 2
   const consumer = app.consumer(
     name,
-    { on: stream.on(), db, backoff: { baseMs: 0 }, reset: ({ tx }) => write(tx, 'reset') },
+    {
+      on: stream.on(),
+      db,
+      backoff: { baseMs: 0 },
+      sendsInReplay: true,
+      reset: ({ tx }) => write(tx, 'reset'),
+    },
     async ({ events, tx }) => {
       for (const { data } of events) await write(tx, data)
       if (failures-- > 0) throw undo
@@ -134,6 +140,18 @@ describe.each(Object.keys(orms))('the contract of %s', (kind) => {
     await expect.poll(async () => (await job.get(id))?.state).toBe('succeeded')
     await settle()
     expect(await stored()).toEqual(only('attempt 2'))
+  })
+
+  it('C4: without `sendsInReplay`, a rebuild only fails if it publishes, also in SQL', async () => {
+    const { app, name } = openShop(apps.url())
+    const stream = app.stream(name)
+    let statement = 'select 1'
+    const reset = ({ tx }) => send(tx, statement)
+    const consumer = app.consumer(name, { on: stream.on(), db: orm.source, maxAttempts: 1, reset }, () => {})
+    await consumer.reached((await stream.publish({ type: 'placed', data: 1 })).offset)
+    await consumer.reached(await consumer.rebuild())
+    statement = `select millrace.publish_event('${name}-written', 'written', '1')::text`
+    await expect(consumer.reached(await consumer.rebuild())).rejects.toThrow('sendsInReplay')
   })
 
   it("C1 C4: a consumer's batch rolls back when it fails, commits once, and follows its reset", async () => {
