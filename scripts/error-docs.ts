@@ -2,13 +2,14 @@
 // checks that it is up to date.
 import { writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
-import { errorCodes } from '../src/base/errors/codes.ts'
+import { errorTitles } from '../src/base/errors/code-titles.ts'
+import { errorStatuses, retryableCodes, type ErrorCode } from '../src/base/errors/codes.ts'
 
 /** The text of docs/reference/errors.md. */
 export function errorDocs(): string {
-  const rows = Object.entries(errorCodes).map(
-    ([code, { status, retryable, title }]) =>
-      `| \`${code}\` | ${status} | ${retryable ? 'yes' : 'no'} | ${title} |`,
+  const rows = (Object.keys(errorStatuses) as ErrorCode[]).map(
+    (code) =>
+      `| \`${code}\` | ${errorStatuses[code]} | ${retryableCodes.includes(code) ? 'yes' : 'no'} | ${errorTitles[code]} |`,
   )
   return `# Error codes
 

@@ -8,7 +8,8 @@ import type { Keys } from './admin/keys/keys-handle.ts'
 import { readEncryptionKeys } from './admin/settings/settings.ts'
 import type { LockHandle } from './work/locks/lock-handle.ts'
 import type { LockState } from './work/locks/read-lock.ts'
-import { warnOfNested } from './base/errors/unknown-options.ts'
+import { assertArguments } from './base/errors/unknown-options.ts'
+import { ofStore, ofCreateMillrace } from './base/errors/known-options.ts'
 import type { Ports } from './base/ports/ports.ts'
 import type { PollOptions } from './base/ports/waker.ts'
 import type { QueueHandle } from './work/queues/queue-handle.ts'
@@ -161,16 +162,6 @@ export interface Millrace {
   close(): Promise<void>
 }
 
-const nestedOptions = {
-  webhooks: {
-    encryptionKey: true,
-    previousEncryptionKeys: true,
-    sender: true,
-    formats: true,
-    targets: { allowInsecure: true, allowedCidrs: true, egressProxy: true },
-  },
-} as const satisfies { webhooks: Record<keyof WebhookOptions, unknown> }
-
 /** Without a key in the options, the store uses the same variables as the processes that deliver. */
 function withEncryptionKeys(given: WebhookOptions | undefined): WebhookOptions {
   if (given?.encryptionKey !== undefined) return given
@@ -190,8 +181,8 @@ function withEncryptionKeys(given: WebhookOptions | undefined): WebhookOptions {
  *   INVALID_SETTING if `MILLRACE_ENCRYPTION_KEY` is too short, or easy to guess
  */
 export function createMillrace(options: MillraceOptions): Millrace {
+  assertArguments(ofCreateMillrace, [options])
   const opened = openStore({ ...options, webhooks: withEncryptionKeys(options.webhooks) })
-  warnOfNested(opened.ports.log, 'createMillrace', options, nestedOptions)
   const { db, notifier } = opened.store
   const path: CallPath<OpenedStore> = {
     open: () => opened,
@@ -201,6 +192,6 @@ export function createMillrace(options: MillraceOptions): Millrace {
   return {
     db,
     notifier,
-    ...expose<StoreCalls, OpenedStore>(storeCalls, path, ({ store }) => store),
+    ...expose<StoreCalls, OpenedStore>(storeCalls, ofStore, path, ({ store }) => store),
   } as Millrace
 }

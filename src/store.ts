@@ -6,7 +6,6 @@ import { guardWrites } from './postgres/db/guard-writes.ts'
 import { insideTransaction, isInsideTransaction } from './postgres/db/open-transaction.ts'
 import type { BatchResults, BatchWork, Db, StoreTransaction } from './postgres/db/port.ts'
 import { invalidInput, MillraceError } from './base/errors/millrace-error.ts'
-import { assertNoTenant } from './base/errors/misspelled-tenant.ts'
 import { assertReadableName, assertSharedName } from './base/names/names.ts'
 import { createEventTypes, eventTypeCalls } from './events/event-types/event-types-handle.ts'
 import { createSources, sourceCalls } from './webhooks/inbound/sources-handle.ts'
@@ -63,16 +62,10 @@ export interface PlainStore extends Omit<Millrace, 'stream' | 'webhooks' | 'queu
 export type StoreCalls = Omit<PlainStore, 'db' | 'notifier'>
 
 export const storeCalls: Calls<StoreCalls> = {
-  stream: {
-    calls: streamCalls,
-    assertArguments(name, options = {}) {
-      assertNoTenant(options, 'pass it to each publish or read')
-      assertReadableName('stream', name)
-    },
-  },
-  queue: { calls: queueCalls, assertArguments: (name) => assertSharedName('queue', name) },
-  topic: { calls: topicCalls, assertArguments: (name) => assertSharedName('topic', name) },
-  lock: { calls: lockCalls, assertArguments: (name) => assertSharedName('lock', name) },
+  stream: { calls: streamCalls, assertName: (name) => assertReadableName('stream', name) },
+  queue: { calls: queueCalls, assertName: (name) => assertSharedName('queue', name) },
+  topic: { calls: topicCalls, assertName: (name) => assertSharedName('topic', name) },
+  lock: { calls: lockCalls, assertName: (name) => assertSharedName('lock', name) },
   webhooks: { calls: webhookCalls },
   tenants: { calls: tenantCalls },
   schedules: { calls: scheduleCalls },
@@ -83,10 +76,10 @@ export const storeCalls: Calls<StoreCalls> = {
   batch: { wakes: 'itself', sends: false },
   // the pool gives it until the end of the grace period, and it may be the one that closes the app
   transaction: {},
-  streams: { paged: [0, 'cursor'] },
-  queues: { options: 0, paged: [0, 'after'] },
-  topics: { paged: [0, 'after'] },
-  locks: { paged: [0, 'after'], skipsDeclarations: true },
+  streams: {},
+  queues: { options: 0 },
+  topics: {},
+  locks: { skipsDeclarations: true },
   close: { skipsDeclarations: true },
   listen: 'direct',
   deliver: 'direct',
@@ -164,7 +157,6 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
     queue: (name) =>
       createQueueHandle(name, {
         db,
-        log: ports.log,
         startWorker,
         claimWait,
         targetRules,
@@ -173,7 +165,7 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
         closing: ending?.signal,
       }),
     queues: (range) => listQueues(db, range),
-    topic: (name) => createTopicHandle(name, db, ports.log),
+    topic: (name) => createTopicHandle(name, db),
     topics: ({ after, limit = 100 } = {}) => listTopics(db, { after, limit }),
     lock: (name) => createLockHandle(name, db, ports),
     locks: ({ after = '', limit = 100 } = {}) => listLocks(db, { after, limit }),

@@ -172,7 +172,7 @@ function itemsOf(checker: Checker, type: Type): Type[] | undefined {
 }
 
 /** A type parameter stands for what it may be. */
-function alternativesOf(checker: Checker, type: Type): Type[] {
+export function alternativesOf(checker: Checker, type: Type): Type[] {
   if (type.isUnionType()) return type.getTypes().flatMap((one) => alternativesOf(checker, one))
   if (type.flags & (TypeFlags.Undefined | TypeFlags.Never)) return []
   if (!(type.flags & (TypeFlags.Instantiable | TypeFlags.Intersection))) return [type]

@@ -1,4 +1,4 @@
-import { errorCodes, type ErrorCode } from '../base/errors/codes.ts'
+import { errorStatuses, type ErrorCode } from '../base/errors/codes.ts'
 import { MillraceError } from '../base/errors/millrace-error.ts'
 import { ownProblem } from './own-problem.ts'
 
@@ -50,5 +50,5 @@ function foreignError({ status, text }: Answer): MillraceError {
 }
 
 function isErrorCode(code: unknown): code is ErrorCode {
-  return typeof code === 'string' && Object.hasOwn(errorCodes, code)
+  return typeof code === 'string' && Object.hasOwn(errorStatuses, code)
 }

@@ -3,8 +3,6 @@ import type { JobStats, RunFilter, RunPage } from '../base/api/job.ts'
 import type { Matches } from '../base/api/matches.ts'
 import type { Overview } from '../base/api/overview.ts'
 import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
-import { invalidInput } from '../base/errors/millrace-error.ts'
-import { assertNoTenant } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
 import type { AnyJob, ChunkOf } from './job-types.ts'
@@ -43,6 +41,8 @@ import { createWebhooks, type WebhooksClient } from './webhooks.ts'
 export type { ImportedEndpoint, ImportResult } from '../base/api/webhook-import.ts'
 export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../base/api/output.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
+import { ofClient, ofCreateClient } from '../base/errors/known-options.ts'
+import { refuseUnknown, assertArguments } from '../base/errors/unknown-options.ts'
 export { applyOutput } from './apply-output.ts'
 
 /** A Millrace server, over HTTP. */
@@ -124,14 +124,9 @@ export interface Client {
  * @throws INVALID_INPUT (fields `url`, `key`, `tenant`, `database`)
  */
 export function createClient(options: ClientOptions): Client {
-  assertNoTenant(options, 'use a key that is bound to the tenant, or pass it to each call')
-  if ((options as { database?: unknown }).database !== undefined)
-    throw invalidInput(
-      'database',
-      'is not an option: open that database as its own installation, and pass its url',
-    )
+  assertArguments(ofCreateClient, [options])
   const send = createSend(options)
-  return {
+  const client: Client = {
     stream: (name) => createStream(send, name),
     streams: (options) => listStreams(send, options),
     eventTypes: createEventTypes(send),
@@ -169,4 +164,5 @@ export function createClient(options: ClientOptions): Client {
     // a 503 has the same report
     health: async ({ signal } = {}) => jsonOf(await send({ path: '/readyz', signal, alsoOk: 503 })),
   }
+  return refuseUnknown(client, ofClient)
 }

@@ -1,12 +1,10 @@
 import type { PublishedMany, PublishedOne } from '../base/api/published.ts'
 import { invalidInput } from '../base/errors/millrace-error.ts'
-import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { jsonTextOf } from '../base/json/json-text-of.ts'
 import type { Answer } from './answer-error.ts'
 import { dataText, listWithData } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { EventPage, NewEvent, PublishOptions, ReadEvent, ReadOptions } from './types.ts'
-import { warnOfNext } from './check-options.ts'
 
 /** Sends a `POST` with the events in one of their three formats. */
 export async function postEvents(
@@ -60,8 +58,6 @@ export async function getEvents<Events extends object>(
   path: string,
   options: ReadOptions,
 ): Promise<EventPage<Events>> {
-  assertTenantSpelling(options)
-  warnOfNext('after', options)
   const { after, from, limit, types, tenant, waitSeconds, signal } = options
   const answer = await send({
     path,

@@ -6,6 +6,8 @@ import { ownProblem } from './own-problem.ts'
 import { createRewind } from './rewind-output.ts'
 import { createRunConnection, type RunConnection } from './run-connection.ts'
 import { isHidden } from './visibility.ts'
+import { ofFollowRun } from '../base/errors/known-options.ts'
+import { assertArguments } from '../base/errors/unknown-options.ts'
 
 /** The options of {@link followRun}. */
 export interface LiveRunOptions<Result = unknown, Progress = unknown, Chunk = unknown> {
@@ -79,6 +81,7 @@ export function followRun<Result = unknown, Progress = unknown, Chunk = unknown>
   options: LiveRunOptions<Result, Progress, Chunk>,
 ): StopFollowing
 export function followRun(options: LiveRunOptions): StopFollowing {
+  assertArguments(ofFollowRun, [options])
   const { onChange, onChunk, onRestart, onOutput, onError = (error) => reportError(error) } = options
   const connection = createRunConnection(options.url)
   const read = createReader(options, connection, (error) => {

@@ -5,7 +5,7 @@ import { aborted, sleep } from '../base/ports/sleep.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { EventPage, FollowOptions, ReadEvent, ReadOptions } from './types.ts'
 import { isHidden, onVisibility } from './visibility.ts'
-import { warnOfProxy } from './check-options.ts'
+import { warnOfProxy } from './warn-of-proxy.ts'
 
 /** Less than the 30 s that the server allows, and less than the idle timeout of most proxies. */
 const defaultWaitSeconds = 25

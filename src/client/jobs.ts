@@ -23,14 +23,13 @@ import type {
 import type { CreatedToken } from '../base/api/token.ts'
 import { invalidInput } from '../base/errors/millrace-error.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
-import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
-import { warnOfProxy } from './check-options.ts'
+import { warnOfProxy } from './warn-of-proxy.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -133,8 +132,7 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     jsonOf(await call(run, '/output', options))
   const changeFailures =
     (how: string): JobClient['retryFailures'] =>
-    async ({ state, pattern, ...group }, { signal, onProgress, ...others } = {}) => {
-      assertAnyTenant({ ...group, ...others })
+    async ({ state, pattern }, { signal, onProgress } = {}) => {
       let total = 0
       for (let cursor: string | undefined; ;) {
         const body = bodyOf({ state, pattern, cursor })

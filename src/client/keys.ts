@@ -3,7 +3,6 @@ import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery, signalOf } from './check-options.ts'
 
 export type { ApiKey, CreatedKey, KeyChange, NewKey, Scope } from '../base/api/key.ts'
 
@@ -37,7 +36,7 @@ const collection = '/v1/keys'
 export function createKeys(send: Send): KeysClient {
   return {
     async create(input, options = {}) {
-      assertTenantOrAll(input, options)
+      assertTenantOrAll(input)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
@@ -46,14 +45,14 @@ export function createKeys(send: Send): KeysClient {
     async list(options = {}) {
       assertTenantOrAll(options)
       const { tenant, signal, ...range } = options
-      return jsonOf(await send({ path: collection, query: { ...pageQuery(range), tenant }, signal }))
+      return jsonOf(await send({ path: collection, query: { ...range, tenant }, signal }))
     },
     async update(id, change, options) {
       const path = `${collection}/${segment('key', id)}`
-      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal: signalOf(options) }))
+      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal: options?.signal }))
     },
     async revoke(id, options) {
-      await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal: signalOf(options) })
+      await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal: options?.signal })
     },
   }
 }

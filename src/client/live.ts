@@ -2,6 +2,8 @@
 import { createBackoff } from '../base/ports/backoff.ts'
 import { parseData } from '../base/json/parse-data.ts'
 import { isHidden, onVisibility } from './visibility.ts'
+import { ofFollowStream } from '../base/errors/known-options.ts'
+import { assertArguments } from '../base/errors/unknown-options.ts'
 
 export type { LiveRun } from '../base/api/job.ts'
 export type { ChunkOf, ProgressOf, ResultOf } from './job-types.ts'
@@ -72,8 +74,7 @@ const tokenTimeoutMs = 30_000
  * useEffect(() => followStream({ url, stream: 'orders', token, onEvent: (event) => add(event) }), [])
  */
 export function followStream<Data = unknown>(options: LiveOptions<Data>): () => void {
-  if ('tenant' in options && options.tenant)
-    throw new TypeError('tenant has no effect here: create the token for the tenant')
+  assertArguments(ofFollowStream, [options])
   const { url, stream, token, types, onEvent, onConnected, onPosition, whileHidden } = options
   const backoff = createBackoff({ minMs: 500, maxMs: 30_000, random: Math.random })
   const stopped = new AbortController()

@@ -1,7 +1,6 @@
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
 
 /** A lock that you hold. */
 export interface HeldLock {
@@ -67,5 +66,5 @@ export async function listLocks(
   send: Send,
   { signal, ...range }: PageOptions = {},
 ): Promise<{ locks: LockState[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/locks', query: pageQuery(range), signal }))
+  return jsonOf(await send({ path: '/v1/locks', query: range, signal }))
 }

@@ -5,8 +5,6 @@ import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } fr
 import { getFailure } from './overview.ts'
 import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery, signalOf } from './check-options.ts'
-import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 
 /** A message to send. Units and defaults are the same as in the library. */
 export type NewMessage = DataInput & {
@@ -211,19 +209,19 @@ export function createQueue(send: Send, name: string): QueueClient {
     failure: (options) => getFailure(send, path, options),
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
     get: async (id, options) =>
-      objectWithData(await send({ path: `${path}/messages/${id}`, signal: signalOf(options) })),
+      objectWithData(await send({ path: `${path}/messages/${id}`, signal: options?.signal })),
     async update(id, { data, dataText, ...change }, { signal } = {}) {
       const isGiven = data !== undefined || dataText !== undefined
       const body = isGiven ? bodyWithData({ data, dataText, ...change } as DataInput) : bodyOf(change)
       return objectWithData(await send({ method: 'PATCH', path: `${path}/messages/${id}`, body, signal }))
     },
     async cancel(id, options) {
-      await send({ method: 'DELETE', path: `${path}/messages/${id}`, signal: signalOf(options) })
+      await send({ method: 'DELETE', path: `${path}/messages/${id}`, signal: options?.signal })
     },
     configure: async (change, { signal, idempotencyKey } = {}) =>
       jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal, idempotencyKey })),
     async deadLetters({ signal, ...range } = {}) {
-      const answer = await send({ path: `${path}/dead`, query: pageQuery(range), signal })
+      const answer = await send({ path: `${path}/dead`, query: range, signal })
       return {
         dead: listWithData<DeadLetter>(answer, 'dead'),
         next: jsonOf<{ next: number | null }>(answer).next,
@@ -232,8 +230,7 @@ export function createQueue(send: Send, name: string): QueueClient {
     async redrive({ signal, ...chosen } = {}) {
       return jsonOf<{ redriven: number[] }>(await post('redrive', bodyOf(chosen), { signal })).redriven
     },
-    async purge({ ids, signal, ...others } = {}) {
-      assertAnyTenant(others)
+    async purge({ ids, signal } = {}) {
       if (ids?.length === 0) return 0
       const answer = await send({
         method: 'DELETE',
@@ -251,9 +248,7 @@ export async function listQueues(
   send: Send,
   { signal, plain, ...range }: PageOptions & { plain?: boolean | undefined } = {},
 ): Promise<{ queues: QueueStats[]; next: string | null }> {
-  return jsonOf(
-    await send({ path: '/v1/queues', query: { ...pageQuery(range), plain: plain?.toString() }, signal }),
-  )
+  return jsonOf(await send({ path: '/v1/queues', query: { ...range, plain: plain?.toString() }, signal }))
 }
 
 function chosenOf(item: object, fields: readonly string[]): object {

@@ -2,7 +2,6 @@ import type { Answer } from './answer-error.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
-import { pageQuery, signalOf } from './check-options.ts'
 
 /** The settings of a schedule. Use either `cron` (with `timeZone`) or `everyMs`. */
 export type ScheduleInput = DataInput & {
@@ -76,16 +75,16 @@ export function createSchedules(send: Send): SchedulesClient {
     send({
       method: 'POST',
       path: `${item(name)}/${action}`,
-      signal: signalOf(options),
+      signal: options?.signal,
       idempotencyKey: options.idempotencyKey,
     })
   return {
     async put(name, schedule, { signal } = {}) {
       return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))
     },
-    get: async (name, options) => scheduleOf(await send({ path: item(name), signal: signalOf(options) })),
+    get: async (name, options) => scheduleOf(await send({ path: item(name), signal: options?.signal })),
     async list({ signal, ...range } = {}) {
-      const answer = await send({ path: collection, query: pageQuery(range), signal })
+      const answer = await send({ path: collection, query: range, signal })
       return {
         ...jsonOf<{ next: string | null }>(answer),
         schedules: listWithData<Schedule>(answer, 'schedules'),
@@ -95,7 +94,7 @@ export function createSchedules(send: Send): SchedulesClient {
     resume: async (name, options) => scheduleOf(await act(name, 'resume', options)),
     runNow: async (name, options) => jsonOf(await act(name, 'run', options)),
     async delete(name, options) {
-      await send({ method: 'DELETE', path: item(name), signal: signalOf(options) })
+      await send({ method: 'DELETE', path: item(name), signal: options?.signal })
     },
   }
 }

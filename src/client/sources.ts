@@ -1,10 +1,8 @@
 import type { ServedSource, SourceInput } from '../base/api/source.ts'
-import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { assertSourceTenant } from '../base/errors/source-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
-import { pageQuery, signalOf } from './check-options.ts'
 
 /** The sources of the server, which receive the webhooks of providers. */
 export interface SourcesClient {
@@ -23,15 +21,14 @@ export function createSources(send: Send): SourcesClient {
   return {
     async put(name, input, options) {
       assertSourceTenant(input)
-      assertTenantSpelling(input, options)
       return jsonOf(
         await send({ method: 'PUT', path: item(name), body: bodyOf(input), signal: options?.signal }),
       )
     },
-    get: async (name, options) => jsonOf(await send({ path: item(name), signal: signalOf(options) })),
+    get: async (name, options) => jsonOf(await send({ path: item(name), signal: options?.signal })),
     list: async ({ signal, ...range } = {}) =>
-      jsonOf(await send({ path: '/v1/sources', query: pageQuery(range), signal })),
+      jsonOf(await send({ path: '/v1/sources', query: range, signal })),
     delete: async (name, options) =>
-      void (await send({ method: 'DELETE', path: item(name), signal: signalOf(options) })),
+      void (await send({ method: 'DELETE', path: item(name), signal: options?.signal })),
   }
 }

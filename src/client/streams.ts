@@ -2,7 +2,6 @@ import type { ConsumerPlace } from '../base/api/reader.ts'
 import type { PublishedMany, PublishedOne } from '../base/api/published.ts'
 import type { EventErasure } from '../base/api/tenant.ts'
 import { isMillraceError } from '../base/errors/millrace-error.ts'
-import { assertNoTenant, assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import {
@@ -32,7 +31,6 @@ import type {
   StreamListOptions,
   StreamSummary,
 } from './types.ts'
-import { pageQuery, warnOfNext } from './check-options.ts'
 
 /** A stream on the server. */
 export interface StreamClient<Events extends object = AnyEvents> {
@@ -132,16 +130,13 @@ export function createStream<Events extends object>(send: Send, name: string): S
   return {
     name,
     async publish(event, options = {}) {
-      assertTenantSpelling(event, options)
       return toPublishedOne(await postEvents(send, name, { text: eventText(event as NewEvent) }, options))
     },
     async publishMany(events, options = {}) {
-      for (const event of events) assertTenantSpelling(event, options)
       const texts = events.map((event, index) => eventText(event as NewEvent, `[${index}].`))
       return toPublishedMany(await postEvents(send, name, { text: `[${texts.join(',')}]` }, options))
     },
     async publishNdjson(text, options = {}) {
-      assertNoTenant(options, 'put it in each line')
       const body = { text, contentType: 'application/x-ndjson' }
       return toPublishedMany(await postEvents(send, name, body, options))
     },
@@ -163,7 +158,6 @@ export function createStream<Events extends object>(send: Send, name: string): S
     },
     async search(options = {}) {
       assertTenantOrAll(options)
-      warnOfNext('before', options)
       const { before, limit, types, key, search, tenant, signal } = options
       const query = { before, limit, type: typeList(types), key, search, tenant }
       const answer = await send({ path: `${path}/search`, query, signal })
@@ -179,13 +173,11 @@ export function createStream<Events extends object>(send: Send, name: string): S
       await send(open ? { ...request, method: 'PUT' } : { ...request, method: 'DELETE', query: meantForAll })
     },
     async trim(through, options = {}) {
-      assertNoTenant(options, 'trimming deletes the events of all tenants')
       const { signal } = options
       const answer = await send({ method: 'DELETE', path: `${path}/events`, query: { through }, signal })
       return jsonOf<{ deleted: number }>(answer).deleted
     },
     async erase(offsets, options = {}) {
-      assertNoTenant(options, 'erase deletes these events, whoever they belong to')
       const { signal } = options
       return jsonOf(await send({ method: 'POST', path: `${path}/erase`, body: bodyOf({ offsets }), signal }))
     },
@@ -242,5 +234,5 @@ export async function listStreams(
   send: Send,
   { prefix, signal, ...range }: StreamListOptions = {},
 ): Promise<{ streams: StreamSummary[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/streams', query: { ...pageQuery(range), prefix }, signal }))
+  return jsonOf(await send({ path: '/v1/streams', query: { ...range, prefix }, signal }))
 }

@@ -2,7 +2,6 @@ import type { Erasure, Tenant, TenantInput, TenantPage } from '../base/api/tenan
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
 
 export type { Erasure, Tenant, TenantInput, TenantPage }
 
@@ -36,7 +35,7 @@ export function createTenants(send: Send): TenantsClient {
   const item = (tenant: string): string => `${collection}/${segment('tenant', tenant)}`
   return {
     async list({ signal, ...range } = {}) {
-      return jsonOf(await send({ path: collection, query: pageQuery(range), signal }))
+      return jsonOf(await send({ path: collection, query: range, signal }))
     },
     async get(tenant, { signal } = {}) {
       return jsonOf(await send({ path: item(tenant), signal }))

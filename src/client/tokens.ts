@@ -11,7 +11,7 @@ export async function createToken(
   input: NewToken,
   options: CreateOptions = {},
 ): Promise<CreatedToken> {
-  assertTenantOrAll(input, options)
+  assertTenantOrAll(input)
   const { signal, idempotencyKey } = options
   return jsonOf(
     await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal, idempotencyKey }),

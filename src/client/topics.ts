@@ -2,7 +2,6 @@ import { bodyWithData } from './data.ts'
 import type { NewMessage } from './queues.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
 
 /** A topic on the server. Its messages go to every queue that is bound to it. */
 export interface TopicClient {
@@ -35,7 +34,7 @@ export function createTopic(send: Send, name: string): TopicClient {
     },
     async queues({ signal, ...range } = {}) {
       const { queues, next } = jsonOf<{ queues: string[]; next: string | null }>(
-        await send({ path, query: pageQuery(range), signal }),
+        await send({ path, query: range, signal }),
       )
       return { queues, next }
     },
@@ -47,5 +46,5 @@ export async function listTopics(
   send: Send,
   { signal, ...range }: PageOptions = {},
 ): Promise<{ topics: { topic: string; queues: number }[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/topics', query: pageQuery(range), signal }))
+  return jsonOf(await send({ path: '/v1/topics', query: range, signal }))
 }

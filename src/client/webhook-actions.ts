@@ -14,14 +14,12 @@ import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
 import type { DryRunOption, ResendEstimate } from '../base/api/resend.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
-import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
-import { pageQuery, signalOf, warnOfOptions } from './check-options.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -175,7 +173,6 @@ const longestAttemptMs = 30_000
 
 export function createWebhookActions(send: Send, item: (id: string) => string): WebhookActions {
   const post = async (id: string, action: string, options: CreateOptions = {}, body: object = {}) => {
-    assertAnyTenant(options)
     return send({
       method: 'POST',
       path: `${item(id)}/${action}`,
@@ -187,15 +184,13 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
   }
   const onDelivery =
     (action: string): WebhookActions['retry'] =>
-    async (id, offset, { signal, early, ...others } = {}) => {
-      assertAnyTenant(others)
+    async (id, offset, { signal, early } = {}) => {
       const path = `${item(id)}/deliveries/${segment('offset', String(offset))}/${action}`
       await send({ method: 'POST', path, signal, ...(early !== undefined && { body: bodyOf({ early }) }) })
     }
   return {
     pause: async (id, options) => jsonOf(await post(id, 'pause', options)),
     async resume(id, options) {
-      warnOfOptions('webhooks.resume', options, { signal: true, skipWaiting: true })
       return jsonOf(await post(id, 'resume', options, { skipWaiting: options?.skipWaiting }))
     },
     test: async (id, options) => jsonOf(await post(id, 'test', options, { type: options?.type })),
@@ -209,18 +204,14 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       place: SeekTarget & Partial<DryRunOption>,
       options?: CallOptions,
     ): Promise<Result> {
-      const { skipRetries, dryRun } = place
-      if ('time' in place)
-        warnOfOptions('webhooks.seek by time', place, { time: true, skipRetries: true, dryRun: true })
-      const body = 'time' in place ? { time: place.time.toISOString(), skipRetries } : place
-      const answer = await post(id, 'seek', options, { ...body, dryRun })
+      const { dryRun } = place
+      const body = 'time' in place ? { ...place, time: place.time.toISOString() } : place
+      const answer = await post(id, 'seek', options, body)
       return jsonOf<Record<'offset' | 'estimate', Result>>(answer)[dryRun ? 'estimate' : 'offset']
     },
     stopResend: async (id, options) => jsonOf(await post(id, 'stop-resend', options)),
     recover: async (id, options) => jsonOf(await post(id, 'recover', options)),
     async redrive(id, { signal, onProgress, ...range } = {}) {
-      assertAnyTenant(range)
-      warnOfOptions('webhooks.redrive', range, { since: true, until: true })
       return redriveInSteps(
         async (step) => jsonOf(await post(id, 'redrive', { signal }, { ...timesOf(range), ...step })),
         onProgress,
@@ -229,9 +220,9 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     retry: onDelivery('retry'),
     giveUp: onDelivery('give-up'),
     retryAll: async (id, options) => jsonOf<{ retried: number }>(await post(id, 'retry', options)).retried,
-    failure: async (id, options) => getFailure(send, item(id), { signal: signalOf(options) }),
+    failure: async (id, options) => getFailure(send, item(id), { signal: options?.signal }),
     async history(id, { signal, ...range } = {}) {
-      const answer = await send({ path: `${item(id)}/history`, query: pageQuery(range), signal })
+      const answer = await send({ path: `${item(id)}/history`, query: range, signal })
       return jsonOf<{ history: HistoryEntry[] }>(answer).history
     },
     async deliveries<Page>(
@@ -242,7 +233,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       return jsonOf(await send({ path: `${item(id)}/deliveries`, query: chosen, signal }))
     },
     async delivery(id, offset, options) {
-      return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal: signalOf(options) }))
+      return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal: options?.signal }))
     },
     async eventDeliveries(stream, offset, options = {}) {
       assertTenantOrAll(options)

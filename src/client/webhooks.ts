@@ -1,6 +1,5 @@
 import type { ImportedEndpoint, ImportOptions, ImportResult } from '../base/api/webhook-import.ts'
 import type { CountOption } from '../base/api/webhook.ts'
-import { assertAnyTenant, assertNoTenant } from '../base/errors/misspelled-tenant.ts'
 import { type SureTenant, assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
@@ -15,7 +14,6 @@ import type {
   WebhookListOptions,
   WebhookPage,
 } from './types.ts'
-import { pageQuery } from './check-options.ts'
 
 /** The webhooks of the server. */
 export interface WebhooksClient extends WebhookActions {
@@ -55,14 +53,13 @@ export function createWebhooks(send: Send): WebhooksClient {
   return {
     ...createWebhookActions(send, item),
     async create(input, options = {}) {
-      assertTenantOrAll(input, options)
+      assertTenantOrAll(input)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
       )
     },
     async import(stream, endpoints, options = {}) {
-      assertNoTenant(options, 'give it to each endpoint')
       const { dryRun, signal } = options
       const body = bodyOf({ stream, endpoints, dryRun })
       const answer = await send({ method: 'POST', path: `${collection}/import`, body, signal })
@@ -75,7 +72,7 @@ export function createWebhooks(send: Send): WebhooksClient {
         await send({
           path: collection,
           query: {
-            ...pageQuery(range),
+            ...range,
             stream,
             tenant,
             agents: agents?.toString(),
@@ -86,16 +83,13 @@ export function createWebhooks(send: Send): WebhooksClient {
         }),
       )
     },
-    async get(id, { countTo, signal, ...others } = {}) {
-      assertAnyTenant(others)
+    async get(id, { countTo, signal } = {}) {
       return jsonOf(await send({ path: item(id), query: { countTo }, signal }))
     },
-    async update(id, change, { signal, ...others } = {}) {
-      assertAnyTenant(others)
+    async update(id, change, { signal } = {}) {
       return jsonOf(await send({ method: 'PATCH', path: item(id), body: bodyOf(change), signal }))
     },
-    async delete(id, { signal, ...others } = {}) {
-      assertAnyTenant(others)
+    async delete(id, { signal } = {}) {
       await send({ method: 'DELETE', path: item(id), signal })
     },
   }

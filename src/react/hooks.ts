@@ -3,6 +3,8 @@
 import type { AnyJob, ChunkOf, ProgressOf, ResultOf } from '../client/job-types.ts'
 import { followRun, followStream, type LiveEvent, type LiveOptions, type LiveRun } from '../client/live.ts'
 import { useFollowing, type LiveToken } from './use-following.ts'
+import { ofUseStream, ofUseRun } from '../base/errors/known-options.ts'
+import { assertArguments } from '../base/errors/unknown-options.ts'
 
 /** The options of {@link useRun}. */
 interface UseRunOptions {
@@ -43,7 +45,9 @@ export function useRun<Job extends AnyJob>(
 export function useRun<Result = unknown, Progress = unknown, Chunk = unknown>(
   options: UseRunOptions,
 ): FollowedRun<Result, Progress, Chunk>
-export function useRun({ url, token }: UseRunOptions): FollowedRun<unknown, unknown, unknown> {
+export function useRun(options: UseRunOptions): FollowedRun<unknown, unknown, unknown> {
+  assertArguments(ofUseRun, [options])
+  const { url, token } = options
   const [state, refresh] = useFollowing(token, [url], noRun, (source) => {
     const stop = followRun({
       url,
@@ -91,6 +95,7 @@ export function useStream<Stream = unknown>(
   options: UseStreamOptions,
 ): { events: readonly LiveEventOf<Stream>[] }
 export function useStream(options: UseStreamOptions): { events: readonly unknown[] } {
+  assertArguments(ofUseStream, [options])
   const { url, stream, token, after, types, whileHidden } = options
   const [state] = useFollowing(token, [url, stream, after, types, whileHidden], noEvents, (source) => {
     let isConnected = false

@@ -1,7 +1,6 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { ApiKey, CreatedKey, KeyChange, NewKey } from '../../base/api/key.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { createKey } from './create-key.ts'
 import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
@@ -28,17 +27,16 @@ export interface Keys {
 
 export const keyCalls: Calls<Keys> = {
   create: { options: 1, wakes: 'nobody', skipsDeclarations: true },
-  update: { options: 2, wakes: 'all', anyTenant: true, skipsDeclarations: true },
-  revoke: { options: 1, wakes: 'all', anyTenant: true, skipsDeclarations: true },
-  list: { paged: [0, 'after'], skipsDeclarations: true },
+  update: { options: 2, wakes: 'all', skipsDeclarations: true },
+  revoke: { options: 1, wakes: 'all', skipsDeclarations: true },
+  list: { skipsDeclarations: true },
 }
 
 /** Sends no statement. */
 export function createKeys(db: Db): Keys {
   return {
     async create(input, options) {
-      assertTenantOrAll(input, options)
-      assertNoIdempotencyKey(options)
+      assertTenantOrAll(input)
       return createKey(db, input, options)
     },
     async list(range = {}) {

@@ -1,5 +1,6 @@
 import { refuseSetting } from '../../postgres/db/address/read-address.ts'
 import type { Environment } from './settings.ts'
+import { distance } from '../../base/errors/nearest-name.ts'
 
 /** Every `MILLRACE_…` variable that is read somewhere. */
 export const knownSettings = [
@@ -120,17 +121,4 @@ function nearestOf(name: string): string | null {
     .toSorted((a, b) => a.far - b.far)
   // if more than a third of its letters differ, it is another word
   return best !== undefined && best.far <= (name.length - 'MILLRACE_'.length) / 3 + 1 ? best.other : null
-}
-
-/** The edit distance: how many letters have to be inserted, removed or replaced. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, at) => at)
-  for (const [i, letter] of [...a].entries()) {
-    const next = [i + 1]
-    for (const [j, other] of [...b].entries()) {
-      next.push(Math.min(next[j]! + 1, row[j + 1]! + 1, row[j]! + (letter === other ? 0 : 1)))
-    }
-    row = next
-  }
-  return row[b.length]!
 }

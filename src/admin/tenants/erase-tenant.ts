@@ -6,9 +6,8 @@ import { toNumber } from '../../postgres/db/decode.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { assertAbsent, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
-import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
@@ -46,7 +45,6 @@ export interface EraseOptions {
  */
 export async function eraseTenant(db: Db, tenant: string, options: EraseOptions): Promise<Erasure> {
   assertTenant(tenant)
-  assertAbsent(options, { left: '`erase(tenant)` only if its API keys, sources and runs should go too' })
   const begin = sql`select ${qualified(db, 'begin_tenant_erasure')}(${tenant}::text) as o_delivering, 0 as o_events`
   assertOnItsOwn(db, 'a tenant')
   const check = await checkTenant(db, tenant)
@@ -66,7 +64,6 @@ export async function eraseEvents(
   options: EraseOptions,
 ): Promise<EventErasure> {
   assertReadableName('stream', stream)
-  assertNoTenant(options, 'erase deletes these events, whoever they belong to')
   if ((options as TxOption).tx !== undefined) throw inTransaction('events')
   if (!Array.isArray(offsets) || offsets.length > maxErasedEvents)
     throw invalidInput('offsets', `must be an array of at most ${maxErasedEvents} offsets`)

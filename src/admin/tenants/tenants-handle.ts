@@ -76,7 +76,7 @@ export const tenantCalls: Calls<Tenants> = {
   put: { options: 2, wakes: 'nobody' },
   suspend: { options: 1, wakes: 'all' },
   get: { options: 1 },
-  list: { paged: [0, 'cursor'] },
+  list: {},
 }
 
 /** Sends no statement. */

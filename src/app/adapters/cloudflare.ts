@@ -3,8 +3,9 @@ import { openInvocationScope } from '../../postgres/db/drivers/invocation-scope.
 import type { Invocation } from '../../runtime/edge/create-edge.ts'
 import { cloudflareBudgetMs } from '../../runtime/edge/limits.ts'
 import { createObjectClass, type ObjectClass } from '../../runtime/edge/objects/object-class.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofWithMillrace } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { isBelow } from '../../server/http/base-path.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { consoleLog } from '../../base/ports/console-log.ts'
@@ -95,7 +96,7 @@ export function withMillrace(
   const runtime = runtimeOf(app)
   if (!isObject(own as unknown))
     throw invalidInput('handlers', 'must be an object, such as `{ fetch }` or a Hono app')
-  assertFields(options, { cron: true })
+  assertArguments(ofWithMillrace, [app, own, options])
   const { cron = '17 3 * * *' } = options
   if (typeof cron !== 'string') throw invalidInput('cron', "must be one of the Worker's cron triggers")
   const given = own as Record<string, Handler | undefined>

@@ -1,8 +1,10 @@
 // The entry point of `millrace/serverless`.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { WakeQueue } from '../../runtime/edge/wake-queue.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { ofServerless } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Cause, Standing } from '../../work/jobs/deployment.ts'
 import type { App } from '../entries/define-app.ts'
 import { processHost } from '../entries/process-host.ts'
@@ -65,6 +67,7 @@ export interface Serverless {
  * @throws INVALID_INPUT for an invalid option
  */
 export function serverless(app: App<unknown>, options: ServerlessOptions = {}): Serverless {
+  assertArguments(ofServerless, [app, options])
   assertOptions(options)
   const runtime = runtimeOf(app)
   const { waitUntilMs, queue } = options
@@ -108,7 +111,6 @@ function standingOf(runtime: Runtime, cause: Cause): Standing | undefined {
 }
 
 function assertOptions(options: ServerlessOptions): void {
-  assertFields(options, { waitUntil: true, waitUntilMs: true, queue: true })
   const { waitUntil, waitUntilMs, queue } = options
   if (waitUntil !== undefined && typeof waitUntil !== 'function')
     throw invalidInput('waitUntil', 'must be a function')

@@ -1,6 +1,8 @@
 // A consumer is a job of its own, whose messages only wake it: see drizzle/functions/jobs/wake_consumer.sql.
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { ofConsumer } from '../../base/errors/known-options.ts'
+import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { checksum } from '../../base/json/checksum.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertSharedName, maxNameLength } from '../../base/names/names.ts'
@@ -13,7 +15,6 @@ import { readProgress } from '../../work/consumers/progress.ts'
 import { rebuildConsumer } from '../../work/consumers/rebuild.ts'
 import { retryConsumer } from '../../work/consumers/retry.ts'
 import { checkJob } from '../../work/jobs/declarations.ts'
-import { nestedOptions } from '../../work/queues/validate-message.ts'
 import { assertHandler } from '../../work/queues/work/options.ts'
 import { jobNameKey } from '../lifecycle/chosen-jobs.ts'
 import type { Connections } from '../lifecycle/connections.ts'
@@ -27,11 +28,6 @@ type Options = ConsumerOptions<unknown, TransactionSource | undefined>
 const jobSuffix = '.consumer'
 /** Nothing ends the wait when the code is fixed, so it is shorter than that of a job. */
 const longestPauseMs = 600_000
-
-const optionFields = {
-  ...{ on: true, db: true, reset: true, sendsInReplay: true },
-  ...{ batchSize: true, timeoutMs: true, maxAttempts: true, backoff: true },
-} as const satisfies Record<keyof Options, true>
 
 const calls: Calls<Pick<Consumer, 'rebuild' | 'retry' | 'offset'>> = {
   rebuild: { wakes: 'queues' },
@@ -79,11 +75,11 @@ export function declareConsumer(
   const id = { stream: on.stream, consumer: name }
   const handle = expose<Pick<Consumer, keyof typeof calls>, Connections>(
     calls,
+    ofConsumer,
     runtime.path,
     ({ db, ports }) => ({
       offset: async () => (await readProgress(db, id)).offset,
       async rebuild(given = {}) {
-        assertFields(given, { force: true })
         const { force = false } = given
         if (typeof force !== 'boolean') throw invalidInput('force', 'must be true or false')
         return rebuildConsumer(db, id, force, ports.log)
@@ -91,7 +87,8 @@ export function declareConsumer(
       retry: () => retryConsumer(db, id),
     }),
   )
-  return Object.assign(handle, { name, reached: createReached(runtime, id), [jobNameKey]: declaration.name })
+  const { reached } = refuseUnknown({ reached: createReached(runtime, id) }, ofConsumer)
+  return Object.assign(handle, { name, reached, [jobNameKey]: declaration.name })
 }
 
 function assertName(name: string): void {
@@ -103,7 +100,6 @@ function assertName(name: string): void {
 function assertOptions(options: Options): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object: `app.consumer(name, { on }, handler)`')
-  assertFields(options, optionFields)
   const { on, db, reset, batchSize, timeoutMs, maxAttempts, backoff } = options
   if (typeof on?.stream !== 'string')
     throw invalidInput('on', "must come from one stream: `orders.on('order.placed', 'order.paid')`")
@@ -116,5 +112,4 @@ function assertOptions(options: Options): void {
   if (maxAttempts !== undefined) assertInteger(maxAttempts, 'maxAttempts', 1, 100)
   if (backoff === undefined) return
   if (!isObject(backoff as unknown)) throw invalidInput('backoff', 'must be an object')
-  assertFields(backoff, nestedOptions.backoff)
 }

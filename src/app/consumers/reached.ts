@@ -1,5 +1,5 @@
 // `consumer.reached` (C5). It polls, because a notification would cost every batch. All calls share their statements.
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import type { ConsumerId } from '../../events/streams/consumer-offsets.ts'
@@ -40,7 +40,6 @@ export function createReached(runtime: Runtime, id: ConsumerId): Consumer['reach
 
   return async (offset, options = {}) => {
     assertInteger(offset, 'offset', 0)
-    assertFields(options, { signal: true })
     const opened = runtime.open() as Connections
     if (isInsideTransaction(opened.db.drizzle))
       throw invalidInput('reached', "can't wait inside a transaction: call it after the commit")

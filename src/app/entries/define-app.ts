@@ -1,7 +1,8 @@
 import type { PortalLink } from '../../base/api/token.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Noting, OnlyWith, OnlyWithout } from '../../base/errors/overloads.ts'
+import { ofApp, ofDefineApp } from '../../base/errors/known-options.ts'
+import { refuseUnknown, assertArguments } from '../../base/errors/unknown-options.ts'
 import { assertBasePath } from '../../server/http/base-path.ts'
 import type { AsJson } from '../../base/json/as-json.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -16,6 +17,7 @@ import type { DeclareConsumer } from '../consumers/consumer-types.ts'
 import type { DeclareJob } from '../jobs/declare-job.ts'
 import type { Variables } from '../jobs/job-types.ts'
 import { declareJob } from '../jobs/job.ts'
+import { assertCallbackOptions } from '../lifecycle/callback-options.ts'
 import { lazyStore } from '../lifecycle/lazy-store.ts'
 import { declareLimit } from '../jobs/limit.ts'
 import { portalLink, type PortalLinkOptions } from '../streams/links.ts'
@@ -277,18 +279,6 @@ export interface CloseOptions {
   graceMs?: number | undefined
 }
 
-const optionFields = {
-  env: true,
-  databaseUrl: true,
-  db: true,
-  basePath: true,
-  name: true,
-  log: true,
-  around: true,
-  authorize: true,
-  alertFormats: true,
-} as const satisfies Record<keyof AppOptions, true>
-
 /** `defineApp` for one JavaScript runtime. */
 export function defineAppOn<Env = Variables>(
   platform: Platform,
@@ -313,8 +303,12 @@ export function defineAppOn<Env = Variables>(
     fetch: (request) => runtime.fetch(request),
     // As callbacks, these get other arguments, such as a signal's name. With a parameter, Jest would wait for `done`.
     start: async (...[given]: [StartOptions?]) => runtime.start(runtime.choose(given)),
-    close: (...[given]: [CloseOptions?]) => runtime.close(given?.graceMs),
+    async close(...[given]: [CloseOptions?]) {
+      assertCallbackOptions<CloseOptions>(given, { graceMs: 1 })
+      return runtime.close(given?.graceMs)
+    },
   }
+  refuseUnknown(app, ofApp)
   for (const method of ['stream', 'job', 'consumer', 'source'] as const)
     app[method] = runtime.guard.watch(app[method]) as never
   return Object.defineProperty(app, runtimeKey, { value: runtime })
@@ -323,7 +317,7 @@ export function defineAppOn<Env = Variables>(
 function assertOptions(options: AppOptions): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object, such as `{ databaseUrl }`')
-  assertFields(options, optionFields)
+  assertArguments(ofDefineApp, [options])
   const { env, databaseUrl, db, basePath, name, log } = options
   if (env !== undefined && typeof env !== 'function' && !isObject(env))
     throw invalidInput('env', 'must be an object, or a function that returns one')

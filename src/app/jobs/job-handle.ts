@@ -1,4 +1,6 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { ofJob } from '../../base/errors/known-options.ts'
+import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { expose, type Calls } from '../../postgres/db/calls.ts'
 import { encodeMessages, type QueueHandle } from '../../work/queues/queue-handle.ts'
@@ -29,11 +31,10 @@ export function createJob(runtime: Runtime, job: DeclaredJob): Job {
     },
   }
   return {
-    ...withoutTx,
-    ...createOutputs(runtime, name),
-    ...expose<Sends, Connections>(sendCallsOf(job), path, ({ store }) => store.queue(name), name),
-    ...expose(runCalls, path, ({ db }) => createRuns(runtime, db, name), name),
-    ...expose(scheduleCallsOf(job), path, ({ db }) => createJobSchedules(db, name), name),
+    ...refuseUnknown({ ...withoutTx, ...createOutputs(runtime, name) }, ofJob),
+    ...expose<Sends, Connections>(sendCallsOf(job), ofJob, path, ({ store }) => store.queue(name), name),
+    ...expose(runCalls, ofJob, path, ({ db }) => createRuns(runtime, db, name), name),
+    ...expose(scheduleCallsOf(job), ofJob, path, ({ db }) => createJobSchedules(db, name), name),
   } as unknown as Job
 }
 

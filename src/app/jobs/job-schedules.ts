@@ -5,7 +5,6 @@ import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { Schedule } from '../../work/schedules/schedule.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -16,11 +15,6 @@ import { checkArrived, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
 import type { JobSchedule } from './job-types.ts'
 import { freeName, hasNameOf, severalSchedules, storedNamesOf, type StoredNames } from './schedule-names.ts'
-
-const scheduleFields = {
-  ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
-  ...{ data: true, key: true, tenant: true, paused: true },
-} as const satisfies Record<keyof JobSchedule, true>
 
 interface PlainSchedules {
   schedule(
@@ -40,7 +34,6 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
   ): Promise<Parameters<PlainSchedules['schedule']>> {
     if (job.needsEvent) throw onlyOnEvents(target.name)
     if (!isObject(schedule as unknown)) throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
-    assertFields(schedule, scheduleFields)
     const { data, ...rest } = schedule
     const stored = { ...rest, target, dataText: await checkedText(job, data) }
     // a schedule has no dedupe key, and fires once for each time

@@ -1,24 +1,12 @@
-import { warnOfNested } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { JobEvent } from '../../work/jobs/event-of.ts'
 import { endHookSuffix } from '../../work/queues/run-headers.ts'
-import { nestedOptions } from '../../work/queues/validate-message.ts'
 import type { JobOptions, RunOptions } from './job-types.ts'
-
-const selection = { stream: true, types: true, origin: true } as const
-const nestedInJob = {
-  ...nestedOptions,
-  on: selection,
-  cancelOn: selection,
-  limit: { name: true, options: true },
-} as const
 
 /** Mistakes that fail nothing, so nobody would notice them. A process logs each of them once for a job. */
 export interface JobWarnings {
-  /** For the job's own name and options. */
+  /** For the job's own name. */
   checkDeclared(): void
-  /** For the options of a run that have fields of their own. */
-  checkNested(run: object): void
   /** For a run that is sent, called or scheduled, which `runOptions` never sees. Absent: nothing can be missing. */
   checkSent: ((run: Pick<RunOptions, 'key' | 'dedupeKey'>) => void) | undefined
   /** For an event of `cancelOn` that has no key. */
@@ -41,14 +29,12 @@ export function createJobWarnings(log: Log, job: string, options: JobOptions): J
   }
   return {
     checkDeclared() {
-      warnOfNested(log, `The job "${job}"`, options, nestedInJob)
       if (job.endsWith(endHookSuffix))
         log.warn(
           { job },
           `The job "${job}" is named like the onEnd of another, whose endings it would get. Rename it`,
         )
     },
-    checkNested: (run) => warnOfNested(log, `A run of the job "${job}"`, run, nestedOptions),
     checkSent: toCheck.size > 0 ? checkSent : undefined,
     onKeyless({ stream, type, offset }) {
       if (hasSeenKeyless) return

@@ -1,5 +1,3 @@
-import { queueLimits, type Limit } from '../../base/api/queue.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { checkJob } from '../../work/jobs/declarations.ts'
 import { assertMayReplace } from '../../work/jobs/replaces.ts'
@@ -14,17 +12,6 @@ import { assertSignals } from './job-signals.ts'
 import type { Job, JobOptions } from './job-types.ts'
 import { createJobWarnings } from './job-warnings.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
-
-const optionFields = {
-  ...{ input: true, on: true, onFailure: true, onEnd: true, cron: true, timeZone: true, catchUp: true },
-  ...{ priority: true, maxAttempts: true, leaseMs: true, backoff: true, timeoutMs: true },
-  ...(Object.fromEntries(queueLimits.map(({ name }) => [name, true])) as Record<Limit['name'], true>),
-  ...{ overlap: true, atMostOnce: true, replaces: true },
-  ...{ output: true, progress: true, signals: true },
-  ...{ limit: true, localConcurrency: true, subrequests: true },
-  ...{ startWithinMs: true, finishWithinMs: true },
-  ...{ runOptions: true, cancelOn: true, cancelKey: true },
-} as const satisfies Record<keyof JobOptions, true>
 
 /**
  * Declares a job, and returns its handle. Reads no setting.
@@ -89,7 +76,6 @@ export function declareJob(
 function assertOptions(options: JobOptions): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object: `app.job(name, {}, handler)`')
-  assertFields(options, optionFields)
   assertSignals(options.signals)
   const { on = [], cancelOn = [] } = options
   for (const field of ['input', 'output', 'progress'] as const)

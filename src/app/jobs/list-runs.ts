@@ -1,5 +1,4 @@
 import type { RunList, RunQuery } from '../../base/api/run.ts'
-import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { findRuns } from '../../server/http/job-lists/find-runs.ts'
@@ -17,7 +16,6 @@ export async function listJobRuns(
   options: TxOption = {},
 ): Promise<RunList> {
   assertTenantOrAll(query)
-  assertNoTenant(options, 'pass it in the argument before')
   const on = executorFor(db, options)
   const { page, next } = await findRuns(on, job, query)
   if (page.length === 0) return { runs: [], next }

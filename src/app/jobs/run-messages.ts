@@ -18,7 +18,6 @@ export async function messageOf(
 ): Promise<MessageOf<unknown>> {
   if (needsEvent) throw onlyOnEvents(declaration.name)
   warnings?.checkSent?.(run)
-  if (run.backoff !== undefined) warnings?.checkNested(run)
   const message = withAlertMark(withJobDefaults(declaration, run))
   if (declaration.atMostOnce) assertOneAttempt(message.maxAttempts, `${at}maxAttempts`)
   if (input === undefined) return { ...message, data: run.data ?? null }

@@ -2,7 +2,7 @@ import type { OutputPage } from '../../base/api/output.ts'
 import type { RunAddress } from '../../base/api/run.ts'
 import { followOutput } from '../../client/follow-output.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { createLiveRuns, maxPosition, type ReadLiveRun } from '../../server/http/live-runs.ts'
 import type { Outputs } from './job-types.ts'
@@ -28,12 +28,10 @@ export function createOutputs(runtime: Runtime, job: string): Outputs {
   }
   return {
     async *output(run, options = {}) {
-      assertFields(options, { after: true, signal: true })
       const id = await idOf(run)
       yield* followOutput((after) => read(id, after), runtime.open().ports.clock, options)
     },
     async readOutput(run, options = {}) {
-      assertFields(options, { after: true })
       return read(await idOf(run), options.after ?? 0)
     },
   }

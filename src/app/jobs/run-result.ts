@@ -1,7 +1,6 @@
 // `job.result` (R24). Each call reads its run until it has ended, in statements that all calls share. With LISTEN, it marks the
 // run and rests until its wake. Otherwise, it polls.
 import type { RunAddress } from '../../base/api/run.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import { storeClosed } from '../../postgres/db/drivers/store-closed.ts'
@@ -39,7 +38,6 @@ export async function runResult(
   address: RunAddress,
   options: { signal?: AbortSignal | undefined } = {},
 ): Promise<unknown> {
-  assertFields(options, { signal: true })
   const key = keyOfRun(job, address)
   if (isInsideTransaction(runtime.open().db.drizzle))
     throw invalidInput('result', "can't wait inside a transaction: call it after the commit")

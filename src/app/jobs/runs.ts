@@ -2,7 +2,6 @@ import type { Calls } from '../../postgres/db/calls.ts'
 import type { PlainCalls } from '../../postgres/db/held-call.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import type { Run, RunAddress } from '../../base/api/run.ts'
-import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { afterRouting, type CalledJob } from '../../work/steps/await-routing.ts'
 import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../work/steps/control-runs.ts'
 import { getRun } from '../../work/steps/get-run.ts'
@@ -20,11 +19,11 @@ type PlainRuns = PlainCalls<
 
 /** The writes also wake if nothing has changed: they may repeat a call that ended between its commit and its wake. */
 export const runCalls: Calls<PlainRuns> = {
-  signal: { options: 3, wakes: 'queues', anyTenant: true },
-  cancel: { options: 1, wakes: 'queues', anyTenant: true },
-  cancelAll: { options: 1, wakes: 'queues', anyTenant: true },
-  retry: { options: 1, wakes: 'queues', anyTenant: true },
-  get: { options: 1, skipsDeclarations: true, anyTenant: true },
+  signal: { options: 3, wakes: 'queues' },
+  cancel: { options: 1, wakes: 'queues' },
+  cancelAll: { options: 1, wakes: 'queues' },
+  retry: { options: 1, wakes: 'queues' },
+  get: { options: 1, skipsDeclarations: true },
   list: { options: 1, skipsDeclarations: true },
 }
 
@@ -51,7 +50,6 @@ export function createRuns(runtime: Runtime, db: Db, job: string): PlainRuns {
     list: (query, options) => listJobRuns(db, job, query, options),
     async signal(run, name, value, options) {
       assertNoTx(value, 'value', 'signal(run, name, ')
-      assertNoIdempotencyKey(options)
       const text = savedText(value, 'value')
       assertSignalValue(runtime.declared.jobs.get(job)?.signals, name, text)
       const outcome = await afterRouting(called(), run, options, (at) =>

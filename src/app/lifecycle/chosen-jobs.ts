@@ -2,6 +2,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
 import type { Declared } from './declared.ts'
+import { assertCallbackOptions } from './callback-options.ts'
 
 /** On a consumer's handle: the name of its job. Registered, like `runtimeKey`. */
 export const jobNameKey = Symbol.for('millrace.job')
@@ -25,11 +26,11 @@ export type ChosenJobs = ReadonlySet<string> | undefined
  * @param given anything if `start` is a callback, such as that of a promise or a test's hook
  * @throws INVALID_INPUT
  */
-export function readChosenJobs(given: unknown, declared: Declared, log: Log): ChosenJobs {
+export function readChosenJobs(given: unknown, declared: Declared): ChosenJobs {
   if (typeof given !== 'object' || given === null) return undefined
-  const hasUnknown = given.constructor === Object && Object.keys(given).some((field) => field !== 'jobs')
-  if (hasUnknown || [given].flat().some((item) => nameIn(declared, item) !== undefined))
-    log.warn({}, 'app.start ignores everything but the option `jobs`, as in `app.start({ jobs: [video] })`')
+  if ([given].flat().some((item) => nameIn(declared, item) !== undefined))
+    throw invalidInput('options', 'must be an object with the jobs: `app.start({ jobs: [video] })`')
+  assertCallbackOptions<StartOptions>(given, { jobs: 1 })
   const { jobs } = given as StartOptions
   if (jobs === undefined) return undefined
   if (!Array.isArray(jobs)) throw invalidInput('jobs', 'must be a list of jobs, such as `[video]`')

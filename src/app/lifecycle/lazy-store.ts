@@ -3,6 +3,7 @@ import type { Millrace } from '../../millrace.ts'
 import { storeCalls, type StoreCalls } from '../../store.ts'
 import type { Connections } from './connections.ts'
 import type { Runtime } from './runtime.ts'
+import { ofStore } from '../../base/errors/known-options.ts'
 
 /**
  * `app.store`. It and its handles look for the real store with each call. So a module can keep them before there are
@@ -11,7 +12,7 @@ import type { Runtime } from './runtime.ts'
 export function lazyStore(runtime: Runtime): Millrace {
   const path: CallPath<Connections> = { ...runtime.path, open: () => runtime.connect() }
   const store = {
-    ...expose<StoreCalls, Connections>(storeCalls, path, (opened) => opened.store),
+    ...expose<StoreCalls, Connections>(storeCalls, ofStore, path, (opened) => opened.store),
     close: () => runtime.close(),
   }
   for (const name of ['db', 'notifier'] as const) {

@@ -162,7 +162,7 @@ export class Runtime {
 
   /** Reads the options of `start`. @throws INVALID_INPUT */
   choose(options: unknown): ChosenJobs {
-    return readChosenJobs(options, this.declared, this.ports.log)
+    return readChosenJobs(options, this.declared)
   }
 
   start(chosen?: ChosenJobs): Promise<void> {

@@ -23,6 +23,8 @@ import type { Runtime } from '../lifecycle/runtime.ts'
 import { streamToken } from './links.ts'
 import { publishingByHand } from './publish-by-hand.ts'
 import type { AppStream, EventSelection } from './stream-types.ts'
+import { ofAppStream } from '../../base/errors/known-options.ts'
+import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 
 type Handle = StreamHandle<EventMap>
@@ -60,7 +62,10 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
     on: (...types) => selectionOf(declared, types),
     token: (options) => streamToken(runtime, name, options),
   }
-  return { ...withoutTx, ...expose(callsOf(runtime, declared), runtime.path, handleOf, name) } as AppStream
+  return {
+    ...refuseUnknown(withoutTx, ofAppStream),
+    ...expose(callsOf(runtime, declared), ofAppStream, runtime.path, handleOf, name),
+  } as AppStream
 }
 
 function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
@@ -84,7 +89,7 @@ function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
     publish: { ...streamCalls.publish, prepare: publish },
     publishMany: { ...streamCalls.publishMany, prepare: publishMany },
     // its calls check the name
-    consumer: { calls: consumerCalls, assertArguments() {} },
+    consumer: { calls: consumerCalls, assertName() {} },
   }
 }
 

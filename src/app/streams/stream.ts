@@ -1,5 +1,5 @@
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import { assertEventType } from '../../events/event-types/event-types-handle.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isStandardSchema } from '../../base/json/standard-schema.ts'
@@ -27,7 +27,6 @@ export function declareStream<Written extends EventMap, Read extends EventMap = 
     return declareOwnStream(runtime, name, options) as unknown as AppStream<Written, Read>
   assertSharedName('stream', name)
   if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object')
-  assertFields(options, { events: true, retention: true, formats: true })
   const { events, retention } = options
   if (retention !== undefined) assertRetention(retention)
   const schemas = events === undefined ? undefined : readEventSchemas(events)
@@ -46,7 +45,7 @@ export function declareStream<Written extends EventMap, Read extends EventMap = 
 
 /** Declares the retention of one of Millrace's own streams. `alertFormats` may have declared its formats. */
 function declareOwnStream(runtime: Runtime, name: string, options: StreamOptions): AppStream {
-  assertFields(options, { retention: true })
+  assertFields(options, { retention: 1 })
   assertRetention(options.retention!)
   const { streams } = runtime.declared
   const declared = { ...streams.get(name), name, retention: options.retention, events: undefined }

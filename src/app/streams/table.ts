@@ -1,5 +1,4 @@
 import { getTableColumns, getTableName, isTable, type Column, type Table } from 'drizzle-orm'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { AsJson } from '../../base/json/as-json.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -70,7 +69,6 @@ export function declareTable(runtime: Runtime, table: Table, options: TableOptio
   if (!isTable(table))
     throw invalidInput('table', 'must be a Drizzle table. With another ORM, use app.stream')
   if (!Array.isArray(options?.columns)) throw invalidInput('columns', 'must list the watched columns')
-  assertFields(options, { columns: true, name: true, stream: true })
   if (options.name !== undefined && (typeof options.name !== 'string' || options.name === ''))
     throw invalidInput('name', 'must be the name under which the table was first watched')
   const name = getTableName(table)

@@ -3,8 +3,10 @@ import type { Extensions, PGlite } from '@electric-sql/pglite'
 import { storeClosed } from '../../postgres/db/drivers/store-closed.ts'
 import type { DrainReport } from '../../runtime/drains/report.ts'
 import { isOnCloudflare } from '../../runtime/edge/limits.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofTested, ofTestApp } from '../../base/errors/known-options.ts'
+import { refuseUnknown, assertArguments } from '../../base/errors/unknown-options.ts'
 import { randomHex } from '../../admin/keys/api-key.ts'
 import type { PlainStore } from '../../store.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -81,14 +83,6 @@ export interface TestApp {
   close(): Promise<void>
 }
 
-const optionFields = {
-  now: true,
-  env: true,
-  respond: true,
-  log: true,
-  extensions: true,
-} as const satisfies Record<keyof TestOptions, true>
-
 /** Of each drain, in real time: longer than any test. */
 const budgetMs = 3_600_000
 
@@ -106,7 +100,7 @@ const budgetMs = 3_600_000
 export async function testApp(app: App<unknown>, options: TestOptions = {}): Promise<TestApp> {
   if (isOnCloudflare()) throw needsNode()
   const runtime = runtimeOf(app)
-  assertFields(options, optionFields)
+  assertArguments(ofTestApp, [app, options])
   const { now = runtime.ports.clock.date() } = options
   if (!Number.isFinite(now?.getTime?.())) throw invalidInput('now', 'must be a valid Date')
   const database = await openTestDatabase(now, options.extensions)
@@ -135,7 +129,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
   const drain: Drain = () =>
     closed === undefined ? runtime.drainAll(budgetMs) : Promise.reject(storeClosed())
   const advance = (ms: number): Promise<void> => inTurn(() => runFor(ms, drain, database))
-  return {
+  const tested: TestApp = {
     ...{ pglite: database.pglite, key: String(standIn.env.MILLRACE_ROOT_KEY), advance, close },
     async listen(port = 0) {
       assertInteger(port, 'port', 0, 65_535)
@@ -151,6 +145,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
     runs: (job) => readRuns(store.db, job),
     delivered: () => [...delivered],
   }
+  return refuseUnknown(tested, ofTested)
 }
 
 function needsNode(): MillraceError {

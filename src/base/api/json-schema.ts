@@ -23,6 +23,8 @@ export interface Schema<Value = unknown> {
   /** The entries that Millrace adds to a map. Its limits hold for them and for the others separately. */
   countedApart?: readonly string[]
   properties?: Record<string, Schema>
+  /** What to do instead, for fields that the object no longer has. */
+  instead?: Record<string, string>
   required?: string[]
   additionalProperties?: boolean | Schema
   items?: Schema

@@ -1,5 +1,6 @@
 import { assertInteger } from '../errors/assert.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { unknownField } from '../errors/unknown-options.ts'
 import { assertText, assertTextMap } from '../names/labels.ts'
 import type { Schema } from './json-schema.ts'
 
@@ -63,7 +64,8 @@ function assertMembers(schema: Schema, members: object, path: string): void {
   for (const name of required)
     if (!given.some(([one]) => one === name)) throw invalidInput(`${at}${name}`, 'is required')
   for (const [name, value] of given) {
-    if (!Object.hasOwn(properties, name)) throw invalidInput(`${at}${name}`, 'is not a known field')
+    if (!Object.hasOwn(properties, name))
+      throw unknownField(name, Object.keys(properties), at, schema.instead?.[name])
     assertMatches(properties[name]!, value, `${at}${name}`)
   }
 }

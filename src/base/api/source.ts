@@ -224,12 +224,21 @@ const settings = {
 
 export const sourceSettings: Schema<SourceSettings> = body(settings)
 
+/** Whoever only learned that the field is unknown would remove it, and their jobs would stop matching. */
+export const formerSourceFields = {
+  typeVersion:
+    "remove it. If it was 1, first let your jobs, consumers and webhooks select today's types of Twilio and Meta, such as message.delivered for DELIVERED, and messages for page",
+}
+
 /** The request body that creates or replaces a source. */
-export const sourceInput: Schema<SourceInput> = body({
-  ...settings,
-  secret: { oneOf: [secret, { ...list(secret), maxItems: 2 }] } as Schema<string | string[]>,
-  'verifyToken?': orNull(secret),
-})
+export const sourceInput: Schema<SourceInput> = {
+  instead: formerSourceFields,
+  ...body({
+    ...settings,
+    secret: { oneOf: [secret, { ...list(secret), maxItems: 2 }] } as Schema<string | string[]>,
+    'verifyToken?': orNull(secret),
+  }),
+}
 
 /** The schema for each field of a {@link ServedSource}. */
 export const servedSource = {

@@ -1,4 +1,4 @@
-import { errorCodes, type ErrorCode } from './codes.ts'
+import { errorStatuses, retryableCodes, type ErrorCode } from './codes.ts'
 
 const brand = Symbol.for('millrace.error')
 
@@ -30,8 +30,8 @@ export class MillraceError extends Error {
   constructor(code: ErrorCode, message: string, options: MillraceErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.code = code
-    this.status = errorCodes[code].status
-    this.retryable = errorCodes[code].retryable
+    this.status = errorStatuses[code]
+    this.retryable = retryableCodes.includes(code)
     this.details = options.details ?? {}
     Object.defineProperty(this, brand, { value: true })
   }

@@ -1,5 +1,4 @@
 import { invalidInput } from './millrace-error.ts'
-import { assertTenantSpelling } from './misspelled-tenant.ts'
 import type { Noting } from './overloads.ts'
 
 /**
@@ -16,14 +15,13 @@ export type SureTenant<Shape> = Noting<Shape> &
 
 /**
  * For calls that cover all tenants if they get none. Only leaving `tenant` out means all: a missing value is usually a login
- * without its customer. Rejects `null`, `undefined`, an empty text, a tenant under another name, and one in the wrong argument.
+ * without its customer. Rejects `null`, `undefined` and an empty text.
  * It also rejects an argument that can't have the field, such as the tenant's id alone.
  *
  * @param given the argument that takes `tenant`, as the user wrote it
- * @param options an argument that doesn't take it
  * @throws INVALID_INPUT; `details.field` names the field
  */
-export function assertTenantOrAll(given: object | undefined, options?: object): void {
+export function assertTenantOrAll(given: object | undefined): void {
   if (given !== undefined && given !== null && !hasFields(given))
     throw invalidInput('options', 'must be a plain object, such as `{ tenant }`')
   const { tenant }: { tenant?: unknown } = given ?? {}
@@ -32,7 +30,6 @@ export function assertTenantOrAll(given: object | undefined, options?: object): 
       'tenant',
       `must not be ${tenant === '' ? 'empty' : String(tenant)}: pass the customer's id. If the user has none, refuse their request: a call without \`tenant\` is only for your own staff`,
     )
-  assertTenantSpelling(given, options)
 }
 
 /** A list, a `Map`, `URLSearchParams` and a promise keep their contents elsewhere. */

@@ -1,66 +1,134 @@
-// For options that can't use `assertFields`, because correct programs pass objects with more fields than a call reads.
-import type { Warner } from './misspelled-tenant.ts'
-
-/** The fields of an option. One with fields of its own has them as its value. */
-export interface Fields {
-  readonly [name: string]: true | Fields
-}
-
-const warned = new WeakMap<Warner, Set<string>>()
+// Refuses options that a call doesn't know. Otherwise a misspelled or misplaced one would have no effect, and nobody would
+// notice. known-options.ts has the fields of every public call, generated from its types.
+import { invalidInput, type MillraceError } from './millrace-error.ts'
+import { meansTenant } from './misspelled-tenant.ts'
+import { nearestName } from './nearest-name.ts'
 
 /**
- * Warns of unknown fields at any depth, once for each log, call and path.
+ * The fields of an object, or of each item of a list. 1: the field's value isn't looked into. A text: the field is refused,
+ * with this advice. Two keys aren't fields:
  *
- * @param at the path of `options`
+ * - `|`: a plain value may stand in place of the object.
+ * - `=`: a result may stand in its place. The text has the fields that each show that it is one, and then all
+ *   its other fields: `nextAt,lastAt failures lastAt nextAt`.
  */
-export function warnOfUnknown(
-  log: Warner,
-  call: string,
-  options: object | undefined,
-  known: Fields,
+export interface Fields {
+  readonly [name: string]: 1 | string | Fields
+}
+
+/** The fields of each argument of a call. */
+export type KnownArguments = readonly (Fields | 1)[]
+
+/** The members of a handle. One that returns no promise has its arguments under `()`, beside the calls of what it returns. */
+export interface KnownCalls {
+  readonly [name: string]: KnownArguments | KnownCalls
+}
+
+type Method = (...given: unknown[]) => unknown
+
+/**
+ * Rejects an unknown field in any argument, at any depth. A field that is undefined counts as absent.
+ *
+ * @throws INVALID_INPUT; `details.field` is the path of the first one
+ */
+export function assertArguments(known: KnownArguments, given: readonly unknown[]): void {
+  for (const [position, value] of given.entries()) {
+    // `ids.map(call)` also passes the list
+    const fields = known[position] ?? (Array.isArray(value) ? 1 : {})
+    if (fields !== 1) assertFields(value, fields, '', known.slice(0, position))
+  }
+}
+
+/**
+ * The same for one object, or for the items of a list.
+ *
+ * @param at the prefix for the name in the error
+ * @param before the arguments before this one
+ */
+export function assertFields(given: unknown, known: Fields, at = '', before: KnownArguments = []): void {
+  if (typeof given !== 'object' || given === null) return
+  if (Array.isArray(given))
+    return given.forEach((item, index) =>
+      assertFields(item, known, at || given.length > 1 ? `${at.slice(0, -1)}[${index}].` : ''),
+    )
+  for (const [name, value] of Object.entries(given)) {
+    const fields = Object.hasOwn(known, name) ? known[name] : undefined
+    if (fields === 1 || value === undefined) continue
+    if (typeof fields === 'string') throw unknownField(name, [], at, fields)
+    if (fields !== undefined) {
+      if (value && typeof value !== 'object' && !fields['|'])
+        throw invalidInput(at + name, `must be an object: \`{ ${namesOf(fields).join(', ')} }\``)
+      assertFields(value, fields, `${at}${name}.`)
+    } else if (!isOfResult(given, name, known['='])) {
+      if (before.some((other) => other !== 1 && namesOf(other).includes(name)))
+        throw invalidInput(name, 'has no effect here: pass it in the argument before')
+      throw unknownField(name, namesOf(known), at)
+    }
+  }
+}
+
+/** The error for a field that is none of `names`. It says what to write instead. */
+export function unknownField(
+  name: string,
+  names: readonly string[],
   at = '',
-): void {
-  for (const [name, value] of Object.entries(options ?? {})) {
-    if (value === undefined || Object.hasOwn(known, name)) continue
-    const advice = at === '' ? '' : `: use ${Object.keys(known).join(', ')}`
-    warnOnce(log, at + name, `${call} ignores the unknown option "${at}${name}"${advice}`)
+  advice?: string,
+): MillraceError {
+  return invalidInput(at + name, advice ? `is not an option: ${advice}` : adviceFor(name, names))
+}
+
+/**
+ * Makes the calls of `handle` check their arguments first, also those of the handles that they return. It changes `handle`.
+ *
+ * @param refuse returns the promise of a call that is refused
+ */
+export function refuseUnknown<Handle extends object>(
+  handle: Handle,
+  calls: KnownCalls,
+  refuse = (error: unknown, _given: unknown[]): unknown => Promise.reject(error),
+): Handle {
+  const members = handle as Record<string, Method>
+  for (const [name, known] of Object.entries(calls)) {
+    const member = members?.[name]
+    if (member === undefined) continue
+    if (typeof member !== 'function') refuseUnknown(member, known as KnownCalls)
+    else
+      members[name] = (...given) => {
+        const direct = (known as KnownCalls)['()']
+        try {
+          assertArguments((direct ?? known) as KnownArguments, given)
+        } catch (error) {
+          if (direct) throw error
+          return refuse(error, given)
+        }
+        return direct ? refuseUnknown(member(...given) as object, known as KnownCalls) : member(...given)
+      }
   }
-  warnOfNested(log, call, options, known, at)
+  return handle
 }
 
-/** The same for what is inside the options that `known` describes. It leaves others alone. Any value may be a list. */
-export function warnOfNested(log: Warner, call: string, given: unknown, known: Fields, at = ''): void {
-  if (Array.isArray(given)) return given.forEach((item) => warnOfNested(log, call, item, known, at))
-  for (const name in known) {
-    const fields = known[name]!
-    const value = (given as Record<string, unknown> | null | undefined)?.[name]
-    if (fields === true || value === undefined || value === null) continue
-    const option = at + name
-    for (const item of [value].flat())
-      if (typeof item === 'object') warnOfUnknown(log, call, item, fields, `${option}.`)
-      else
-        warnOnce(
-          log,
-          option,
-          `${call} ignores the option "${option}": it takes { ${Object.keys(fields).join(', ')} }`,
-        )
-  }
+/** By itself, a result's field such as `attempts` is meant as an option. */
+function isOfResult(given: object, name: string, result: Fields[string] = ''): boolean {
+  const [signs, ...names] = (result as string).split(' ')
+  return names.includes(name) && signs!.split(',').some((sign) => sign in given)
 }
 
-/** The option in which a list takes the `next` of its previous page. */
-export type NextOption = 'after' | 'before' | 'cursor'
-
-/** Warns once of a `next` in the option that other lists take it in. A loop would get the first page for ever. */
-export function warnOfMisplacedNext(log: Warner, option: NextOption, range: unknown): void {
-  const given = (range ?? {}) as Record<string, unknown>
-  if (given[option] !== undefined) return
-  for (const name of ['after', 'cursor'])
-    if (['string', 'number'].includes(typeof given[name]))
-      warnOnce(log, name, `a list ignores "${name}" and starts over: pass its \`next\` as "${option}"`)
+function namesOf(fields: Fields): string[] {
+  return Object.keys(fields).filter((name) => name.length > 1 && typeof fields[name] !== 'string')
 }
 
-export function warnOnce(log: Warner, option: string, text: string): void {
-  const texts = warned.get(log) ?? new Set<string>()
-  if (!texts.has(text)) log.warn({ option }, text)
-  warned.set(log, texts.add(text))
+function adviceFor(name: string, names: readonly string[]): string {
+  const unknown = 'is not a known field'
+  if (name === 'tenant')
+    return 'has no effect here: unless another argument takes it, the call reaches every tenant, so check the `tenant` of what you read'
+  if (name === 'tx') return 'has no effect here: pass `{ tx }` last, to a call that can join a transaction'
+  if (names.includes('tenant') && meansTenant(name))
+    return `${unknown}: use \`tenant\`, or the call covers all tenants`
+  const cursor = names.find((other) => /^(after|before|cursor)$/.test(other))
+  if (cursor && /^(after|cursor|next)$/.test(name))
+    return `${unknown}: pass a page's \`next\` as \`${cursor}\``
+  // a request's body can have a name of a megabyte
+  const nearest = nearestName(name.slice(0, 40), names)
+  if (nearest) return `${unknown}: did you mean \`${nearest}\`?`
+  return names.length > 0 && names.length < 9 ? `${unknown}: use ${names.join(', ')}` : unknown
 }

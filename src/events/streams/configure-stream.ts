@@ -3,6 +3,7 @@ import { sql } from 'drizzle-orm'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { unknownField } from '../../base/errors/unknown-options.ts'
 import { assertSharedName, isOwnStream } from '../../base/names/names.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { retentionWarning } from './consumer-warnings.ts'
@@ -71,7 +72,7 @@ export function assertRetention(change: Partial<Retention>): void {
     throw invalidInput('retention', 'must be an object')
   }
   for (const name of Object.keys(change)) {
-    if (!known.has(name)) throw invalidInput(`retention.${name}`, 'is not a known field')
+    if (!known.has(name)) throw unknownField(name, [...known], 'retention.')
   }
   if (typeof (change.keepUnread ?? false) !== 'boolean') {
     throw invalidInput('retention.keepUnread', 'must be true, false, or null for the default')

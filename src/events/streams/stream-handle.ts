@@ -3,8 +3,6 @@ import type { PublishedMany, PublishedOne } from '../../base/api/published.ts'
 import type { ConsumerPlace } from '../../base/api/reader.ts'
 import type { EventErasure } from '../../base/api/tenant.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import { assertFields } from '../../base/errors/assert.ts'
-import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
 import { assertLocalName, assertReadableName } from '../../base/names/names.ts'
@@ -72,16 +70,6 @@ export type ReadEventOf<Events extends EventMap> = {
 /**
  * The fields of events to publish, including those that only read events have, so that you can publish those again.
  */
-const eventFields = {
-  ...{ type: true, data: true, key: true, tenant: true, headers: true },
-  ...{ offset: true, dataText: true, publishedAt: true, publishedUs: true },
-} as const satisfies Record<keyof (EventOf<EventMap> & StoredEvent), true>
-
-const publishFields = {
-  tx: true,
-  idempotencyKey: true,
-  traceparent: true,
-} as const satisfies Record<keyof PublishOptions, true>
 
 /** A page of decoded events. */
 export interface PageOf<Events extends EventMap> {
@@ -243,11 +231,11 @@ export const streamCalls: Calls<StreamHandle<EventMap>> = {
   // frees what waited for these events
   erase: { wakes: 'all' },
   openToAgents: { options: 1, wakes: 'all' },
-  read: { options: 1, paged: [0, 'after'] },
-  search: { paged: [0, 'before'] },
+  read: { options: 1 },
+  search: {},
   info: { options: 0 },
   subscribe: 'direct',
-  consumer: { calls: consumerCalls, assertArguments: (name) => assertLocalName('consumer', name) },
+  consumer: { calls: consumerCalls, assertName: (name) => assertLocalName('consumer', name) },
 }
 
 /**
@@ -262,7 +250,6 @@ export function createStreamHandle<Events extends EventMap>(
   assertReadableName('stream', name)
   const { db, log, codec = jsonCodec } = parts
   async function publish(events: NewEvent[], options: PublishOptions = {}): Promise<PublishedMany> {
-    assertFields(options, publishFields)
     const { offsets, replayed, streamId } = await publishEvents(db, name, events, options, log)
     await parts.published?.(streamId, options)
     return { offsets, replayed }
@@ -291,7 +278,6 @@ export function createStreamHandle<Events extends EventMap>(
     consumer: (consumer) => createConsumerHandle<Events>({ stream: name, consumer }, parts),
     async trim(through, options) {
       parts.assertOpen?.()
-      assertNoTenant(options, 'trim deletes the events of all tenants')
       return trimStream(db, name, through, options)
     },
     erase: parts.erase,
@@ -321,7 +307,7 @@ function createConsumerHandle<Events extends EventMap>(
     seek: (offset, options) => seekOffset(db, id, offset, options),
     delete: (options) => deleteConsumer(db, id, options),
     async read(range, options) {
-      assertTenantOrAll(range, options)
+      assertTenantOrAll(range)
       return readAtOffset(
         db,
         id,
@@ -346,7 +332,6 @@ function createConsumerHandle<Events extends EventMap>(
  */
 export function encodeEvent(event: EventOf<EventMap>, codec: Codec, at = ''): NewEvent {
   assertEvent(event, at)
-  assertFields(event, eventFields, at)
   const { type, data, key, tenant, headers } = event
   return { type, key, tenant, headers, dataText: encodeWith(codec, data, type) }
 }
@@ -363,7 +348,7 @@ async function readDecoded<Events extends EventMap>(
   options?: TxOption,
 ): Promise<PageOf<Events>> {
   assertOpen?.()
-  assertTenantOrAll(range, options)
+  assertTenantOrAll(range)
   const page = await readEvents(db, stream, range, options)
   return { ...page, events: page.events.map((event) => decode<Events>(event, codec)) }
 }

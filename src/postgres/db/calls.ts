@@ -1,12 +1,6 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
-import {
-  warnOfMisplacedNext,
-  warnOfNested,
-  type Fields,
-  type NextOption,
-} from '../../base/errors/unknown-options.ts'
-import { assertAnyTenant } from '../../base/errors/misspelled-tenant.ts'
+import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
 import type { TellingDb } from './after-commit.ts'
 import { refusedCall } from './guard-writes.ts'
@@ -28,20 +22,14 @@ export interface Call {
   sends?: boolean
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
-  /** The options with fields of their own, if nothing refuses unknown ones: the call's name, their argument, and the fields. */
-  nested?: readonly [call: string, position: number, known: Fields]
-  /** For a list: the argument that selects a page, and its option for the `next` of the previous one. */
-  paged?: readonly [position: number, option: NextOption]
-  /** A tenant in its options, its range or else its last argument would seem to limit it to one customer, and is refused. */
-  anyTenant?: true
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
   prepare?(...given: never[]): Promise<unknown[]>
 }
 
-/** Describes a member with calls of its own. With `assertArguments`, it is a function that returns a handle by name. */
+/** Describes a member with calls of its own. With `assertName`, it is a function that returns a handle by name. */
 interface Branch<Table = object> {
   calls: Table
-  assertArguments?(name: string, options?: object): void
+  assertName?(name: string): void
 }
 
 /** Describes each member of a handle. `direct`: it returns no promise, and is only passed on. */
@@ -84,17 +72,22 @@ export interface Writes {
   pending: Set<Promise<unknown>> | undefined
 }
 
+/** Without `takes`, it is a callback, which may get any arguments. */
+type CheckedCall = Call & { takes: KnownArguments | undefined }
+
 type Method = (...given: unknown[]) => Promise<unknown>
 type Members = Record<string, Method>
 
 /**
  * Returns the public form of a handle. It opens nothing until a call is made.
  *
+ * @param known the options of its calls, from known-options.ts
  * @param create makes the handle, once for each database
  * @param owner the handle's name, for messages
  */
 export function expose<Handle extends object, Opened extends Target>(
   table: NoInfer<Calls<Handle>>,
+  known: KnownCalls,
   path: CallPath<Opened>,
   create: (opened: Opened) => Handle,
   owner?: string,
@@ -107,17 +100,27 @@ export function expose<Handle extends object, Opened extends Target>(
   }
   function memberOf(name: string, described: Call | Branch | 'direct'): object {
     const methodOf = (opened: Opened): Method => handleOf(opened)[name]!
-    if (described === 'direct') return (...given: unknown[]) => methodOf(path.open())(...given)
+    const own = known[name] as KnownCalls | undefined
+    const assertDirect = (given: unknown[]): void =>
+      own && assertArguments(own['()'] as KnownArguments, given)
+    if (described === 'direct')
+      return (...given: unknown[]) => {
+        assertDirect(given)
+        return methodOf(path.open())(...given)
+      }
     const fullName = owner === undefined ? name : `${owner}.${name}`
-    if (!('calls' in described))
-      return (...given: unknown[]) => enter(path, described, fullName, methodOf, given)
-    const { calls, assertArguments } = described
-    if (assertArguments === undefined) return expose<object, Opened>(calls, path, methodOf, name)
-    return (own: string, options?: object) => {
-      assertArguments(own, options)
+    if (!('calls' in described)) {
+      const takes = known[name] as KnownArguments | undefined
+      return (...given: unknown[]) => enter(path, { ...described, takes }, fullName, methodOf, given)
+    }
+    const { calls, assertName } = described
+    if (assertName === undefined) return expose<object, Opened>(calls, own!, path, methodOf, name)
+    return (...given: [name: string, options?: object]) => {
+      assertDirect(given)
+      assertName(given[0])
       return {
-        name: own,
-        ...expose<object, Opened>(calls, path, (opened) => methodOf(opened)(own, options), own),
+        name: given[0],
+        ...expose<object, Opened>(calls, own!, path, (opened) => methodOf(opened)(...given), given[0]),
       }
     }
   }
@@ -130,7 +133,7 @@ export function expose<Handle extends object, Opened extends Target>(
 /** Not async: a batch has to see its calls before the first `await`. */
 function enter<Opened extends Target>(
   path: CallPath<Opened>,
-  call: Call,
+  call: CheckedCall,
   name: string,
   methodOf: (opened: Opened) => Method,
   given: unknown[],
@@ -169,16 +172,14 @@ function start<Opened extends Target>(
 
 async function make<Opened extends Target>(
   path: CallPath<Opened>,
-  call: Call,
+  call: CheckedCall,
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
+  if (call.takes !== undefined) assertArguments(call.takes, given)
   const opened = path.open()
   const { db, telling } = opened
-  const { wakes, nested, paged } = call
-  if (call.anyTenant) assertAnyTenant(given.at(call.options ?? paged?.[0] ?? -1) as object | undefined)
-  if (paged !== undefined) warnOfMisplacedNext(path.ports.log, paged[1], given[paged[0]])
-  if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
+  const { wakes } = call
   let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
   if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)

@@ -3,6 +3,8 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { WebSocketServer } from 'ws'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofCreateNeonGateway } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { isForeignRequest } from './foreign-request.ts'
 import { createPools } from './pools.ts'
@@ -42,6 +44,7 @@ export interface NeonGateway {
  * @throws INVALID_SETTING if the target is missing or requires TLS, or if the gateway can't listen on the address
  */
 export async function createNeonGateway(options: NeonGatewayOptions): Promise<NeonGateway> {
+  assertArguments(ofCreateNeonGateway, [options])
   const { host = '127.0.0.1', port = 0, log } = options
   const routes = createGatewayRoutes(options)
   // Node would close a connection after 5 idle seconds, and a query that workerd sends on it at that moment would fail.

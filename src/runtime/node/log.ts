@@ -3,6 +3,8 @@ import { withoutValues } from '../../base/errors/query-values.ts'
 import { unquoted } from '../../postgres/db/address/read-address.ts'
 import { describeError, loggable } from '../../base/errors/describe-error.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofCreateJsonLog } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
 
 /** Options of {@link createJsonLog}. */
@@ -21,6 +23,7 @@ const levels = ['debug', 'info', 'warn', 'error']
  * @throws INVALID_SETTING for an unknown level
  */
 export function createJsonLog(options: JsonLogOptions = {}): Log {
+  assertArguments(ofCreateJsonLog, [options])
   const level =
     unquoted((options.level ?? process.env.MILLRACE_LOG_LEVEL ?? '').trim()).toLowerCase() || 'info'
   if (!levels.includes(level)) {

@@ -9,6 +9,8 @@ import type { Db } from '../../postgres/db/port.ts'
 import { startEmbeddedPostgres, type EmbeddedPostgres } from '../../postgres/embedded/embedded-postgres.ts'
 import { lockPgliteFolder } from '../../postgres/embedded/pglite-lock.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofMigrateDatabase, ofOpenDatabase } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
 
@@ -33,6 +35,7 @@ interface OpenOptions {
 
 /** Opens the database from the settings: DATABASE_URL, or the embedded one. */
 export function openDatabase(settings: Settings, options: OpenOptions): Promise<OpenedDatabase> {
+  assertArguments(ofOpenDatabase, [settings, options])
   if (settings.databaseUrl !== null) return openByUrl(settings, settings.databaseUrl, options)
   return settings.embedded === 'pglite' ? openPglite(settings) : openEmbedded(settings, options)
 }
@@ -43,6 +46,7 @@ export async function migrateDatabase(
   settings: Settings,
   options: Pick<MigrateOptions, 'signal' | 'onWait' | 'onReview'> = {},
 ): Promise<Migrated> {
+  assertArguments(ofMigrateDatabase, [db, settings, options])
   const environment = settings.newDatabaseEnvironment
   return migrate(db, { ...options, files: await readMigrationFiles(), environment })
 }

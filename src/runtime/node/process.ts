@@ -72,7 +72,10 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
   // jobs don't wait behind the other loops
   const background = deployment ? aroundStatements(db, firstTurns(startWaitMs, startStatements)) : db
   const delivery = startDelivery({
-    ...setup,
+    engine: setup.engine,
+    onAttempt: setup.onAttempt,
+    onPush: setup.onPush,
+    onClaim: setup.onClaim,
     deployment: deployment && { app: deployment.app, version: deployment.version, jobs: own },
     formatKeys: deployment?.formatKeys,
     onRouted: () => passing?.ringForRuns(),

@@ -36,6 +36,8 @@ import { serveApps } from './serve-apps.ts'
 import { startPush, type PushSetup } from './start-push.ts'
 import { watchUnannouncedEvents } from './unannounced-events.ts'
 import { workerName } from './worker-name.ts'
+import { ofStartDelivery } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 
 /** The options of {@link startDelivery}. */
 export interface DeliverySetup {
@@ -77,6 +79,7 @@ export interface RunningDelivery {
 
 /** Starts to listen and to deliver. */
 export function startDelivery(given: DeliverySetup): RunningDelivery {
+  assertArguments(ofStartDelivery, [given])
   const worker = given.db.worker ?? workerName('forwarder')
   const setup = { ...given, db: { ...given.db, worker } }
   const { db, settings, ports } = setup

@@ -3,6 +3,8 @@ import type { AddressInfo } from 'node:net'
 import { RequestError } from '@hono/node-server'
 import type { Hono } from 'hono'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofStartHttp } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { isForeignRequest } from '../../postgres/gateway/foreign-request.ts'
 import type { GatewayRoutes } from '../../postgres/gateway/neon-gateway.ts'
 import { asMillraceError, problemResponse } from '../../server/http/problem.ts'
@@ -53,6 +55,7 @@ const serverOptions = { keepAliveTimeout: 0, keepAlive: true, keepAliveInitialDe
  * @throws INVALID_SETTING if the port is in use or not allowed
  */
 export function startHttp(app: Pick<Hono, 'fetch'>, address: Address): Promise<RunningHttp> {
+  assertArguments(ofStartHttp, [app, address])
   const { port, hostname } = address
   const maxBytes = memoryBytes() / 16
   const { fetch } = takeTurns(address.localOnly === true ? refuseForeign(app) : app, maxBytes)

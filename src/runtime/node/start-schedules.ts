@@ -9,6 +9,8 @@ import { pageSize, tickSchedules } from '../../work/schedules/tick-schedules.ts'
 import type { Notifier } from '../../postgres/wakes/notifier.ts'
 import { afterWrites, cleanUp, cleanUpPauseMs } from './clean-up.ts'
 import { recur, type TaskReport } from './recurring.ts'
+import { ofStartSchedules } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 
 /** The options of {@link startSchedules}. The notifier is started elsewhere. */
 export interface SchedulesSetup {
@@ -30,6 +32,7 @@ export interface RunningSchedules {
  * sleeps until the next due time or a wake. If nothing is due and wakes arrive, it sends no statements.
  */
 export function startSchedules(setup: SchedulesSetup): RunningSchedules {
+  assertArguments(ofStartSchedules, [setup])
   const { db, notifier, ports, poll = defaultPolls } = setup
   const stopping = new AbortController()
   const shared = { notifier, ports, poll, signal: stopping.signal }

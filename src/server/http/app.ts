@@ -1,6 +1,7 @@
 import type { Hono, MiddlewareHandler } from 'hono'
 import { coreRoutes } from '../../base/api/routes/routes.ts'
-import { assertAbsent } from '../../base/errors/assert.ts'
+import { ofCreateApp } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { problemsBelow } from './base-path.ts'
 import { gateOf, problemFor } from './admit.ts'
 import type { Gate } from './auth.ts'
@@ -45,11 +46,7 @@ import { liveCacheControl } from './server-sent-events.ts'
  */
 export function createApp<YourHono = unknown>(options: AppOptions): Hono & YourHono
 export function createApp(options: AppOptions): Hono {
-  assertAbsent(options, {
-    afterPublish: '`onNewWork`',
-    gate: '`authorize` of `defineApp`, or a middleware before the API',
-    maxBodyBytes: 'a middleware before the API to lower the limit',
-  })
+  assertArguments(ofCreateApp, [options])
   const { basePath = '' } = options
   const app = createRouter(basePath)
   app.onError((error, c) => {

@@ -1,5 +1,5 @@
 import { withoutValues } from '../../base/errors/query-values.ts'
-import { errorCodes } from '../../base/errors/codes.ts'
+import { errorTitles } from '../../base/errors/code-titles.ts'
 import { isMillraceError, MillraceError, type JsonSafe } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 
@@ -18,7 +18,7 @@ const retryAfterSeconds = 1
  * Source: RFC 9457.
  */
 export function problemResponse(error: MillraceError, headers: Record<string, string> = {}): Response {
-  const { title } = errorCodes[error.code]
+  const title = errorTitles[error.code]
   // a run that isn't there yet and a missing encryption key are no secrets, and the title wouldn't explain them
   const { reason } = error.details
   const ours = error.status >= 500 && reason !== 'unrouted' && reason !== 'no-key'

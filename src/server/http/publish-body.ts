@@ -3,6 +3,7 @@ import { isObject } from '../../base/json/is-object.ts'
 import { parseJson } from '../../base/json/scan.ts'
 import { arraySlices, objectSlices } from '../../base/json/slices.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
+import { unknownField } from '../../base/errors/unknown-options.ts'
 import type { NewEvent } from '../../events/streams/event.ts'
 import type { BodyText } from './body.ts'
 
@@ -53,7 +54,7 @@ function eventList(texts: string[], maxDataBytes: number): NewEvent[] {
 function eventOf(text: string, at: string, maxDataBytes: number): NewEvent {
   const members = objectSlices(text, at === '' ? 'body' : at.slice(0, -1))
   for (const name of members.keys()) {
-    if (!knownFields.has(name)) throw invalidInput(`${at}${name}`, 'is not a known field')
+    if (!knownFields.has(name)) throw unknownField(name, [...knownFields], at)
   }
   const dataText = members.get('data')
   if (dataText === undefined) throw invalidInput(`${at}data`, 'is missing')

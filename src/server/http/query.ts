@@ -1,6 +1,7 @@
 import { longPage } from '../../base/api/page-sizes.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { unknownField } from '../../base/errors/unknown-options.ts'
 
 /**
  * Rejects unknown query parameters, because with a typo (`?afer=5`), a request would silently read from the start.
@@ -9,7 +10,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
  */
 export function assertKnown(query: URLSearchParams, known: readonly string[]): void {
   for (const name of query.keys()) {
-    if (!known.includes(name)) throw invalidInput(name, 'is not a known query parameter')
+    if (!known.includes(name)) throw unknownField(name, known)
   }
 }
 

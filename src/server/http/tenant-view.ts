@@ -2,7 +2,8 @@ import { sql, type SQL } from 'drizzle-orm'
 import { isOwnFormat } from '../../base/api/webhook-format.ts'
 import type { Webhook, WebhookInput } from '../../base/api/webhook.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
-import { errorCodes, type ErrorCode } from '../../base/errors/codes.ts'
+import { errorTitles } from '../../base/errors/code-titles.ts'
+import { type ErrorCode } from '../../base/errors/codes.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { assertFilter, smallFilterBytes } from '../../events/streams/event-filter.ts'
@@ -82,7 +83,7 @@ function hidden(key: string): ShownNumbers {
       // other invalid values are reported by the function that uses them
       if (shown === undefined || !Number.isSafeInteger(shown) || shown < 0) return shown
       const number = numbers.find(shown)
-      if (number === null) throw new MillraceError('OFFSET_AHEAD', errorCodes.OFFSET_AHEAD.title)
+      if (number === null) throw new MillraceError('OFFSET_AHEAD', errorTitles.OFFSET_AHEAD)
       return number as Shown
     },
   }
@@ -260,7 +261,7 @@ export function shownError(grant: Grant, error: MillraceError): MillraceError {
   const message =
     error.code === 'NOT_FOUND'
       ? 'there is no such resource for this key, which is bound to a tenant'
-      : errorCodes[error.code].title
+      : errorTitles[error.code]
   return new MillraceError(error.code, message, {
     details: field === undefined ? {} : { field },
     cause: error.cause,

@@ -8,7 +8,7 @@ import { assertSourceTenant } from '../../base/errors/source-tenant.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
-import { assertNoTypeVersion, defineSource } from './definition.ts'
+import { defineSource } from './definition.ts'
 import { openSource } from './open-source.ts'
 import { getSource, noSource } from './read-sources.ts'
 
@@ -26,7 +26,6 @@ export async function putSource(
   sealer: Sealer | null,
 ): Promise<Source> {
   assertSourceTenant(input)
-  assertNoTypeVersion(input)
   const { secret, verifyToken, ...settings } = parseBody(sourceInput, input)
   const source = defineSource(name, settings)
   await openSource(source, { secret, verifyToken })

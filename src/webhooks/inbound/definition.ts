@@ -15,7 +15,6 @@ import { separators } from './schemes/hmac.ts'
 /** @throws INVALID_NAME, INVALID_INPUT */
 export function defineSource(name: string, settings: SourceSettings): SourceDefinition {
   assertSharedName('source', name)
-  assertNoTypeVersion(settings)
   const {
     provider,
     stream,
@@ -33,15 +32,6 @@ export function defineSource(name: string, settings: SourceSettings): SourceDefi
   if (endpointId !== null && providerOf(definition).scheme !== 'standard')
     throw invalidInput('endpointId', 'is only for providers that use Standard Webhooks')
   return definition
-}
-
-/** Whoever only learned that the field is unknown would remove it, and their jobs would stop matching. @throws INVALID_INPUT */
-export function assertNoTypeVersion(settings: SourceSettings): void {
-  if (Object(settings).typeVersion !== undefined)
-    throw invalidInput(
-      'typeVersion',
-      "is gone: remove it. If it was 1, first let your jobs, consumers and webhooks select today's types of Twilio and Meta, such as message.delivered for DELIVERED, and messages for page",
-    )
 }
 
 function assertHmac(hmac: HmacSettings): void {

@@ -19,9 +19,9 @@ export interface Sources {
 
 export const sourceCalls: Calls<Sources> = {
   put: { wakes: 'nobody' },
-  delete: { wakes: 'nobody', anyTenant: true },
-  get: { anyTenant: true },
-  list: { paged: [0, 'after'], anyTenant: true },
+  delete: { wakes: 'nobody' },
+  get: {},
+  list: {},
 }
 
 /** Sends no statement. */

@@ -5,7 +5,6 @@ import type { ImportedEndpoint } from '../../base/api/webhook-import.ts'
 import type { WebhookInput } from '../../base/api/webhook.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
-import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertTenant, assertText, assertTextMap } from '../../base/names/labels.ts'
 import type { NewWebhook } from './new-webhook.ts'
@@ -82,7 +81,6 @@ async function candidateOf(endpoint: unknown, { stream, own, prepare }: Preparat
 function tenantOf(input: WebhookInput): string | null {
   const { tenant, allTenants } = input
   if ((tenant ?? null) === null && allTenants !== true) {
-    assertTenantSpelling(input)
     throw invalidInput(
       'tenant',
       "is required: pass the customer's id, or instead `allTenants: true` for the events of all tenants",

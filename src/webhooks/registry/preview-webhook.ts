@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { EventFilter } from '../../base/api/event-filter.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { dateText } from '../../base/errors/date-text.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
@@ -57,7 +57,6 @@ export async function previewWebhook(
   options: PreviewOptions = {},
 ): Promise<PreviewedRequest | null> {
   const { clock } = parts.ports
-  assertFields(options, { attempt: true, time: true, publishedAt: true })
   const { attempt = 1, time = clock.date(), publishedAt = time } = options
   assertInteger(attempt, 'attempt', 1, 50)
   dateText(time, 'time')

@@ -15,9 +15,7 @@ import type {
   SeekTarget,
 } from '../../base/api/webhook.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
-import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
-import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
+import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { createDelivery } from '../engine/attempt/attempt.ts'
@@ -47,7 +45,6 @@ import { stopResend } from './stop-resend.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
-import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 import type { HistoryEntry, HistoryRange } from '../../base/api/history.ts'
 import { type SureTenant, assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
@@ -359,29 +356,29 @@ export interface Webhooks {
 export const webhookCalls: Calls<Webhooks> = {
   create: { options: 1, wakes: 'all' },
   import: { options: 2, wakes: 'all' },
-  update: { options: 2, wakes: 'all', anyTenant: true },
-  resume: { options: 1, wakes: 'all', anyTenant: true },
-  seek: { options: 2, wakes: 'all', anyTenant: true },
-  stopResend: { options: 1, wakes: 'all', anyTenant: true },
-  recover: { options: 1, wakes: 'all', anyTenant: true },
-  redrive: { options: 1, wakes: 'all', anyTenant: true },
-  retry: { options: 2, wakes: 'all', anyTenant: true },
-  giveUp: { options: 2, wakes: 'all', anyTenant: true },
-  retryAll: { options: 1, wakes: 'all', anyTenant: true },
+  update: { options: 2, wakes: 'all' },
+  resume: { options: 1, wakes: 'all' },
+  seek: { options: 2, wakes: 'all' },
+  stopResend: { options: 1, wakes: 'all' },
+  recover: { options: 1, wakes: 'all' },
+  redrive: { options: 1, wakes: 'all' },
+  retry: { options: 2, wakes: 'all' },
+  giveUp: { options: 2, wakes: 'all' },
+  retryAll: { options: 1, wakes: 'all' },
   // these publish events on Millrace's own streams
-  rotateSecret: { options: 1, wakes: 'all', anyTenant: true },
-  delete: { options: 1, wakes: 'all', anyTenant: true },
-  pause: { options: 1, wakes: 'all', anyTenant: true },
-  get: { options: 1, anyTenant: true },
-  list: { paged: [0, 'cursor'] },
-  test: { sends: true, anyTenant: true },
-  challenge: { sends: true, anyTenant: true },
-  deliveries: { paged: [1, 'cursor'], anyTenant: true },
-  delivery: { anyTenant: true },
-  eventDeliveries: { paged: [2, 'cursor'] },
-  attempts: { paged: [1, 'cursor'], anyTenant: true },
-  failure: { anyTenant: true },
-  history: { paged: [1, 'cursor'], anyTenant: true },
+  rotateSecret: { options: 1, wakes: 'all' },
+  delete: { options: 1, wakes: 'all' },
+  pause: { options: 1, wakes: 'all' },
+  get: { options: 1 },
+  list: { },
+  test: { sends: true },
+  challenge: { sends: true },
+  deliveries: { },
+  delivery: { },
+  eventDeliveries: { },
+  attempts: { },
+  failure: { },
+  history: { },
 }
 
 /** Sends no statement. */
@@ -408,13 +405,11 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
   }
   return {
     async create(input, given) {
-      assertTenantOrAll(input, given)
-      assertNoIdempotencyKey(given)
+      assertTenantOrAll(input)
       const rules = { sealer: await sealerOf(), policy, formats }
       return createWebhook(db, input, rules, byLibrary(given)).catch(explainTarget)
     },
     async import(stream, endpoints, given = {}) {
-      assertNoTenant(given, 'give it to each endpoint')
       const request = { stream, endpoints, dryRun: given.dryRun }
       return importWebhooks(
         db,
@@ -436,14 +431,11 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     delete: (id, given) => deleteWebhook(db, id, byLibrary(waiting(given))),
     pause: (id, given) => pauseWebhook(db, id, byLibrary(waiting(given))),
     resume(id, given) {
-      warnOfUnknown(ports.log, 'webhooks.resume', given, { tx: true, skipWaiting: true })
       return resumeWebhook(db, id, byLibrary(given), ports.log)
     },
     test: async (id, given) => testWebhook(db, id, await probeParts(given), given?.type),
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
-      assertNoIdempotencyKey(rotation)
-      warnOfUnknown(ports.log, 'webhooks.rotateSecret', rotation, { secret: true, overlapMs: true })
       return rotateSecret(db, id, rotation, {
         sealer: await sealerOf(),
         log: ports.log,
@@ -455,12 +447,8 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       target: SeekTarget & Partial<DryRunOption>,
       given?: TxOption,
     ): Promise<Result> {
-      const place = 'offset' in target ? 'offset' : 'time'
-      warnOfUnknown(ports.log, `webhooks.seek by ${place}`, target, {
-        [place]: true,
-        skipRetries: true,
-        dryRun: true,
-      })
+      if (Object(target).offset !== undefined && Object(target).time !== undefined)
+        throw invalidInput('time', 'cannot be combined with offset')
       if (target.dryRun) return (await estimateResend(db, id, target, given)) as Result
       const { offset, waiting: left, isBack } = await seekWebhook(db, id, target, byLibrary(given))
       if (left > 0 && !isBack && target.skipRetries === undefined)
@@ -471,19 +459,15 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       return offset as Result
     },
     stopResend(id, given) {
-      warnOfUnknown(ports.log, 'webhooks.stopResend', given, { tx: true })
       return stopResend(db, id, byLibrary(given))
     },
     recover(id, given) {
-      warnOfUnknown(ports.log, 'webhooks.recover', given, { tx: true })
       return recoverWebhook(db, id, byLibrary(given))
     },
     redrive(id, given) {
-      warnOfUnknown(ports.log, 'webhooks.redrive', given, { tx: true, since: true, until: true })
       return redriveWebhook(db, id, given)
     },
     retry(id, offset, given) {
-      warnOfUnknown(ports.log, 'webhooks.retry', given, { tx: true, early: true })
       return retryDelivery(db, id, offset, given)
     },
     giveUp: (id, offset, given) => giveUpDelivery(db, id, offset, waiting(given)),

@@ -8,6 +8,8 @@ import { forbiddenTarget } from './send-request.ts'
 import { toSendFailure } from './send-error.ts'
 import type { Sender } from './sender.ts'
 import { checkTargetUrl, type TargetPolicy } from './targets/target-url.ts'
+import { ofCreateNodeSender } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 
 export interface NodeSenderOptions {
   policy: TargetPolicy
@@ -51,6 +53,7 @@ function maxIdle({ waitingHosts }: NodeSenderOptions): number {
  * If a new connection breaks before the status, the attempt fails. Once a status has come, it is the result, unless the request `needsEnd`.
  */
 export function createNodeSender(options: NodeSenderOptions): Sender {
+  assertArguments(ofCreateNodeSender, [options])
   const nowMs = options.monotonicMs ?? (() => performance.now())
   const shared: Exchanges = {
     connections: createConnections(

@@ -1,4 +1,6 @@
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { ofParseWebhook, ofAnswerChallenge, ofVerifyWebhook } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import { decodeBase64 } from './base64.ts'
 import { challengeAnswer } from './challenge.ts'
@@ -69,6 +71,7 @@ const maxSignatures = 16
  *   itself is wrong
  */
 export async function verifyWebhook(input: VerifyWebhookInput): Promise<VerifiedWebhook> {
+  assertArguments(ofVerifyWebhook, [input])
   const keys = parseSecrets(input)
   assertBody(input.body)
   assertHeaders(input.headers)
@@ -110,6 +113,7 @@ export async function verifyWithKeys(
 export async function answerChallenge(
   input: Pick<VerifyWebhookInput, 'secret' | 'secrets' | 'endpointId' | 'headers'>,
 ): Promise<Response | null> {
+  assertArguments(ofAnswerChallenge, [input])
   const [newest] = parseSecrets(input)
   assertHeaders(input.headers)
   return challengeAnswer(newest!, input.endpointId, input.headers)
@@ -125,6 +129,7 @@ export async function answerChallenge(
 export async function parseWebhook<Payload = unknown>(
   input: VerifyWebhookInput,
 ): Promise<VerifiedWebhook & { payload: Payload }> {
+  assertArguments(ofParseWebhook, [input])
   const verified = await verifyWebhook(input)
   return { ...verified, payload: parseBody(input.body) as Payload }
 }

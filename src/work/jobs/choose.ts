@@ -1,8 +1,8 @@
 // Calls a job's `runOptions` or `cancelKey` for one event, and checks the answer.
 import { forLog } from '../../base/errors/bare-error.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { NewMessage } from '../queues/message.ts'
 import { dedupeWindowOf } from '../queues/send-arguments.ts'
@@ -13,14 +13,14 @@ import type { JobEvent, OfferedEvent } from './event-of.ts'
 import type { Chooser, LocalJob } from './local-job.ts'
 
 const optionFields = {
-  key: true,
-  priority: true,
-  delayMs: true,
-  at: true,
-  dedupeKey: true,
-  dedupeWindowMs: true,
-  dedupeMode: true,
-  maxDelayMs: true,
+  key: 1,
+  priority: 1,
+  delayMs: 1,
+  at: 1,
+  dedupeKey: 1,
+  dedupeWindowMs: 1,
+  dedupeMode: 1,
+  maxDelayMs: 1,
 } as const
 
 /** What `runOptions` can give to the run of an event. Without a `key`, the run has the event's; with null, none. */

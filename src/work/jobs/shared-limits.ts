@@ -1,6 +1,5 @@
 // The limits that jobs share (Q14). drizzle/functions/jobs/declare_limits.sql stores them.
 import type { StartLimit } from '../../base/api/queue.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertSharedName } from '../../base/names/names.ts'
@@ -39,18 +38,10 @@ export interface StoredLimit {
   limits: StoredLimits
 }
 
-const optionFields = {
-  concurrency: true,
-  keyConcurrency: true,
-  rateLimit: true,
-  keyRateLimit: true,
-} as const satisfies Record<keyof LimitOptions, true>
-
 /** @throws INVALID_NAME, INVALID_INPUT */
 export function checkSharedLimit({ name, options }: SharedLimit): StoredLimit {
   assertSharedName('limit', name)
   if (!isObject(options)) throw invalidInput('options', 'must be an object, such as `{ concurrency: 20 }`')
-  assertFields(options, optionFields)
   const given = Object.entries(checkLimits(options)).filter(([, value]) => (value ?? null) !== null)
   if (given.length === 0)
     throw invalidInput('options', 'must have a concurrency, keyConcurrency, rateLimit or keyRateLimit')

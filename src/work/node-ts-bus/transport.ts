@@ -1,4 +1,6 @@
 import { forLog } from '../../base/errors/bare-error.ts'
+import { ofMillraceTransport } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type {
   CoreDependencies,
@@ -82,6 +84,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
 
   /** @throws INVALID_NAME, INVALID_INPUT naming the option */
   constructor(options: MillraceTransportOptions) {
+    assertArguments(ofMillraceTransport, [options])
     const busLog = createBusLog()
     const ports = options.ports ?? createSystemPorts(busLog)
     this.#log = ports.log

@@ -2,11 +2,8 @@ import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { ConfiguredQueue, QueueChange } from '../../base/api/queue.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
-import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
-import type { Log } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import { claimOrWait, type ClaimWaitParts, type WaitingClaimOptions } from './claim-or-wait.ts'
@@ -40,7 +37,6 @@ import {
   type SettleOptions,
 } from './settle-messages.ts'
 import { createSharedAck, createSharedClaim } from './shared-calls.ts'
-import { nestedOptions } from './validate-message.ts'
 import { assertHandler, type WorkOptions } from './work/options.ts'
 import type { HandlerContext, HandlerOutcome, Worker } from './work/work-queue.ts'
 
@@ -66,73 +62,6 @@ export type HandleWorkOptions = Omit<WorkOptions, 'ports' | 'attach'>
  * The fields of messages to send, including those that only received messages have, so that you can send those
  * again.
  */
-const messageFields = {
-  ...{
-    data: true,
-    dataText: true,
-    type: true,
-    key: true,
-    headers: true,
-    priority: true,
-    delayMs: true,
-    at: true,
-  },
-  ...{
-    maxAttempts: true,
-    leaseMs: true,
-    backoff: true,
-    dedupeKey: true,
-    dedupeWindowMs: true,
-    dedupeMode: true,
-    maxDelayMs: true,
-  },
-  ...{
-    id: true,
-    lease: true,
-    attempt: true,
-    attempts: true,
-    state: true,
-    dueAt: true,
-    sentAt: true,
-    diedAt: true,
-  },
-  ...{ lastError: true, reason: true },
-} as const satisfies Record<keyof (MessageOf<unknown> & ClaimedMessage & WaitingMessage & DeadLetter), true>
-
-const changeFields = {
-  data: true,
-  type: true,
-  headers: true,
-  priority: true,
-  delayMs: true,
-  at: true,
-} as const satisfies Record<keyof ChangeOf<unknown>, true>
-
-export const sendFields = { tx: true, traceparent: true } as const satisfies Record<keyof SendOptions, true>
-
-const workFields = {
-  ...{ concurrency: true, prefetch: true, types: true, leaseMs: true, pollMs: true, ackBatchSize: true },
-  ...{ ackBatchMs: true, stopGraceMs: true, timeoutMs: true, signal: true },
-} as const satisfies Record<keyof HandleWorkOptions, true>
-
-const txFields = { tx: true } as const satisfies Record<keyof TxOption, true>
-
-/** The options of the calls that only warn of others, and take more than `tx`. */
-const optionsOf = {
-  claim: { limit: true, types: true, leaseMs: true, waitMs: true, signal: true },
-  extend: { tx: true, leaseMs: true },
-  peek: { tx: true, limit: true },
-  deadLetters: { tx: true, after: true, limit: true },
-  redrive: { tx: true, ids: true, after: true, limit: true },
-  purgeDeadLetters: { tx: true, ids: true },
-} as const satisfies {
-  claim: Record<keyof WaitingClaimOptions, true>
-  extend: Record<keyof ExtendOptions, true>
-  peek: Record<keyof TxOption | 'limit', true>
-  deadLetters: Record<keyof DeadLetterPage, true>
-  redrive: Record<keyof RedriveOptions, true>
-  purgeDeadLetters: Record<keyof DeadLetterChoice, true>
-}
 
 /** A queue. Every write takes `{ tx }` to become part of your transaction (Q3). */
 export interface QueueHandle<Data> {
@@ -213,7 +142,6 @@ export interface QueueHandle<Data> {
 /** What a queue handle needs. */
 export interface QueueParts {
   db: Db
-  log: Log
   /** How claims wait, using the wakes of the store. */
   claimWait: ClaimWaitParts
   /** The rules for targets. */
@@ -233,12 +161,12 @@ export interface QueueParts {
 }
 
 export const queueCalls: Calls<QueueHandle<unknown>> = {
-  send: { options: 1, wakes: 'queues', nested: ['queue.send', 0, nestedOptions] },
-  sendMany: { options: 1, wakes: 'queues', nested: ['queue.sendMany', 0, nestedOptions] },
+  send: { options: 1, wakes: 'queues' },
+  sendMany: { options: 1, wakes: 'queues' },
   update: { options: 2, wakes: 'queues' },
-  redrive: { options: 0, wakes: 'queues', anyTenant: true },
+  redrive: { options: 0, wakes: 'queues' },
   // frees a key
-  cancel: { options: 1, wakes: 'queues', anyTenant: true },
+  cancel: { options: 1, wakes: 'queues' },
   // may give the queue a target
   configure: { options: 1, wakes: 'all' },
   // these free a key or a slot under the queue's limit, and wake if the queue has a target
@@ -247,12 +175,12 @@ export const queueCalls: Calls<QueueHandle<unknown>> = {
   retry: { options: 1, wakes: 'itself' },
   fail: { options: 1, wakes: 'itself' },
   extend: { options: 1, wakes: 'nobody' },
-  purgeDeadLetters: { options: 0, wakes: 'nobody', anyTenant: true },
+  purgeDeadLetters: { options: 0, wakes: 'nobody' },
   claim: {},
-  peek: { options: 1, anyTenant: true },
-  get: { options: 1, anyTenant: true },
-  stats: { options: 0, anyTenant: true },
-  deadLetters: { options: 0, paged: [0, 'after'], anyTenant: true },
+  peek: { options: 1 },
+  get: { options: 1 },
+  stats: { options: 0 },
+  deadLetters: { options: 0 },
   failure: {},
   work: 'direct',
 }
@@ -263,35 +191,23 @@ export const queueCalls: Calls<QueueHandle<unknown>> = {
  * @throws INVALID_NAME
  */
 export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueHandle<Data> {
-  const { db, log, startWorker, claimWait, closing, targetRules, settled } = parts
+  const { db, startWorker, claimWait, closing, targetRules, settled } = parts
   assertSharedName('queue', name)
   const send = async (
     messages: readonly MessageOf<Data>[],
     options: SendOptions = {},
   ): Promise<SentMessage[]> => {
-    assertFields(options, sendFields)
     return (await sendToQueue(db, name, encodeMessages(messages), options, true)).messages
   }
   const claim = createSharedClaim(db, name)
   const ack = createSharedAck(db, name)
-  const checked = <Options extends object>(
-    call: keyof QueueHandle<Data>,
-    options: Options | undefined,
-  ): Options | undefined => {
-    const known: Partial<Record<typeof call, Record<string, true>>> = optionsOf
-    warnOfUnknown(log, `queue.${call}`, options, known[call] ?? txFields)
-    return options
-  }
-  const settling = (call: keyof QueueHandle<Data>, options?: TxOption): SettleOptions | undefined => {
-    checked(call, options)
-    return settled === undefined ? options : { ...options, onTarget: () => settled(options) }
-  }
+  const settling = (options?: TxOption): SettleOptions | undefined =>
+    settled === undefined ? options : { ...options, onTarget: () => settled(options) }
   return {
     name,
     send: async (message, options) => (await send([message], options))[0]!,
     sendMany: send,
     async claim(options = {}) {
-      checked('claim', options)
       const assertNotAborted = (): void => {
         if (options.signal?.aborted) throw new MillraceError('ABORTED', 'the claim was aborted')
       }
@@ -305,40 +221,33 @@ export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueH
       }
       return { messages: messages.map(decode<Data, ClaimedMessage>), nextDueMs }
     },
-    ack: (items, options) => ack(items, settling('ack', options)),
-    giveBack: (items, options) => returnMessages(db, name, items, settling('giveBack', options)),
-    retry: (items, options) => retryMessages(db, name, items, settling('retry', options)),
-    extend: (items, options) => extendMessages(db, name, items, checked('extend', options)),
-    fail: (items, options) => failMessages(db, name, items, settling('fail', options)),
+    ack: (items, options) => ack(items, settling(options)),
+    giveBack: (items, options) => returnMessages(db, name, items, settling(options)),
+    retry: (items, options) => retryMessages(db, name, items, settling(options)),
+    extend: (items, options) => extendMessages(db, name, items, options),
+    fail: (items, options) => failMessages(db, name, items, settling(options)),
     work(handler, options = {}) {
       assertHandler(handler)
-      assertFields(options, workFields)
       const decoding = (message: ClaimedMessage, context: HandlerContext): ReturnType<HandlerOf<Data>> =>
         handler(decode<Data, ClaimedMessage>(message), context)
       return startWorker(name, decoding, options)
     },
     peek: async (state, options) =>
-      (await peekMessages(db, name, state, checked('peek', options))).map((message) =>
-        decode<Data, WaitingMessage>(message),
-      ),
+      (await peekMessages(db, name, state, options)).map((message) => decode<Data, WaitingMessage>(message)),
     deadLetters: async (page) =>
-      (await listDeadLetters(db, name, checked('deadLetters', page))).map((letter) =>
-        decode<Data, DeadLetter>(letter),
-      ),
-    redrive: (options) => redriveDeadLetters(db, name, checked('redrive', options)),
-    purgeDeadLetters: (options) => purgeDeadLetters(db, name, checked('purgeDeadLetters', options)),
+      (await listDeadLetters(db, name, page)).map((letter) => decode<Data, DeadLetter>(letter)),
+    redrive: (options) => redriveDeadLetters(db, name, options),
+    purgeDeadLetters: (options) => purgeDeadLetters(db, name, options),
     async get(id, options) {
       const message = await getMessage(db, name, id, options)
       return message && decode<Data, WaitingMessage>(message)
     },
     async update(id, change, options) {
       const encoded = 'data' in change ? encode(change, null) : change
-      assertFields(change, changeFields)
-      return updateMessage(db, name, id, encoded, checked('update', options))
+      return updateMessage(db, name, id, encoded, options)
     },
-    cancel: (ids, options) => cancelMessages(db, name, ids, checked('cancel', options)),
+    cancel: (ids, options) => cancelMessages(db, name, ids, options),
     async configure(change, options) {
-      checked('configure', options)
       return configureQueue(db, name, change, { ...options, rules: await targetRules() })
     },
     failure: () => getQueueFailure(db, name),
@@ -356,7 +265,6 @@ export function encodeMessages(messages: readonly MessageOf<unknown>[]): NewMess
   if (!Array.isArray(messages)) throw invalidInput('messages', 'must be a list of messages')
   return messages.map((message: MessageOf<unknown>, index) => {
     const encoded = encode(message, messages.length > 1 ? index : null)
-    assertFields(message, messageFields, messages.length > 1 ? `[${index}].` : '')
     return encoded
   })
 }

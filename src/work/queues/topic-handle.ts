@@ -1,13 +1,9 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
-import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
-import type { Log } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
-import { encodeMessages, sendFields, type MessageOf } from './queue-handle.ts'
+import { encodeMessages, type MessageOf } from './queue-handle.ts'
 import type { SendOptions } from './send-arguments.ts'
 import { bindQueue, listBindings, publishToTopic, unbindQueue, type TopicPublished } from './topics.ts'
-import { nestedOptions } from './validate-message.ts'
 
 /** A topic. Its messages go to every queue that is bound to it. */
 export interface TopicHandle<Data> {
@@ -23,7 +19,7 @@ export interface TopicHandle<Data> {
 }
 
 export const topicCalls: Calls<TopicHandle<unknown>> = {
-  publish: { options: 1, wakes: 'queues', nested: ['topic.publish', 0, nestedOptions] },
+  publish: { options: 1, wakes: 'queues' },
   bind: { options: 1, wakes: 'nobody' },
   unbind: { options: 1, wakes: 'nobody' },
   queues: { options: 0 },
@@ -34,13 +30,11 @@ export const topicCalls: Calls<TopicHandle<unknown>> = {
  *
  * @throws INVALID_NAME
  */
-export function createTopicHandle<Data>(topic: string, db: Db, log: Log): TopicHandle<Data> {
+export function createTopicHandle<Data>(topic: string, db: Db): TopicHandle<Data> {
   assertSharedName('topic', topic)
   return {
     name: topic,
     async publish(messages, options) {
-      assertNoIdempotencyKey(options)
-      warnOfUnknown(log, 'topic.publish', options, sendFields)
       return publishToTopic(db, topic, encodeMessages(messages), options)
     },
     bind: (queue, options) => bindQueue(db, { topic, queue }, options),

@@ -39,11 +39,6 @@ const modesOf: Record<'dedupeWindowMs' | 'maxDelayMs', readonly DedupeMode[]> = 
 export const defaultBackoff = { baseMs: 1000, factor: 2, maxMs: 3 * 3_600_000 } as const
 export const maxBackoffMs = 7 * day
 
-/** The options of a message that have fields of their own. */
-export const nestedOptions = {
-  backoff: { baseMs: true, factor: true, maxMs: true },
-} as const satisfies { backoff: Record<keyof Backoff, true> }
-
 /** With such a key, a sender could hold up a cron: see drizzle/functions/queues/scheduled_options.sql. */
 const scheduleKeyPrefix = 'millrace.schedule:'
 

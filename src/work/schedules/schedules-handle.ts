@@ -1,6 +1,5 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import { assertFields, assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { deleteSchedule, pauseSchedule, resumeSchedule } from './change-schedule.ts'
 import { putSchedule } from './put-schedule.ts'
@@ -15,29 +14,6 @@ export type ScheduleInput = Omit<NewSchedule, 'dataText'> & { data: unknown }
  * The fields of a schedule to put, including those that only schedules from the database have, so that you can put
  * those again.
  */
-const scheduleFields = {
-  ...{
-    target: true,
-    cron: true,
-    timeZone: true,
-    everyMs: true,
-    catchUp: true,
-    type: true,
-    key: true,
-    tenant: true,
-    data: true,
-  },
-  ...{
-    dataText: true,
-    paused: true,
-    name: true,
-    nextAt: true,
-    lastAt: true,
-    failures: true,
-    lastError: true,
-  },
-  ...{ createdAt: true, updatedAt: true },
-} as const satisfies Record<keyof (ScheduleInput & Schedule), true>
 
 /** The schedules of a database. They fire in a forwarder, `millrace dev` or a serverless app. */
 export interface Schedules {
@@ -59,13 +35,13 @@ export interface Schedules {
 }
 
 export const scheduleCalls: Calls<Schedules> = {
-  put: { options: 2, wakes: 'all', nested: ['schedules.put', 1, { target: { kind: true, name: true } }] },
-  resume: { options: 1, wakes: 'all', anyTenant: true },
-  runNow: { options: 1, wakes: 'all', anyTenant: true },
-  delete: { options: 1, wakes: 'nobody', anyTenant: true },
-  pause: { options: 1, wakes: 'nobody', anyTenant: true },
-  get: { options: 1, anyTenant: true },
-  list: { paged: [0, 'after'], anyTenant: true },
+  put: { options: 2, wakes: 'all' },
+  resume: { options: 1, wakes: 'all' },
+  runNow: { options: 1, wakes: 'all' },
+  delete: { options: 1, wakes: 'nobody' },
+  pause: { options: 1, wakes: 'nobody' },
+  get: { options: 1 },
+  list: {},
 }
 
 /** Sends no statement. */
@@ -73,7 +49,6 @@ export function createSchedules(db: Db): Schedules {
   return {
     async put(name, schedule, options) {
       const { data, ...rest } = schedule
-      assertFields(schedule, scheduleFields)
       return putSchedule(db, name, { ...rest, dataText: jsonTextOf(data, 'data') }, options)
     },
     get: (name, options) => getSchedule(db, name, options),
@@ -82,7 +57,6 @@ export function createSchedules(db: Db): Schedules {
     pause: (name, options) => pauseSchedule(db, name, options),
     resume: (name, options) => resumeSchedule(db, name, options),
     async runNow(name, options) {
-      assertNoIdempotencyKey(options)
       return runNow(db, name, options)
     },
   }

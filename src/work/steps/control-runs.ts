@@ -5,9 +5,9 @@ import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
-import { assertFields } from '../../base/errors/assert.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { storableJson } from '../../base/json/storable-json.ts'
 import { assertLabel, assertTenant } from '../../base/names/labels.ts'
@@ -75,7 +75,6 @@ export async function cancelAllRuns(
   assertReadableName('job', job)
   assertSelection(selection)
   const on = executorFor(db, options)
-  assertFields(options, { tx: true, calledRuns: true })
   const { key = null, tenant = null } = selection
   // No run has the id 0. Without it, a single failed run would look like one that is cancelled by its id, with its children.
   const ids = sql`array(select ${qualified(on, 'selected_runs')}(q.id, ${key}::text, ${tenant}::text)
@@ -92,7 +91,7 @@ export async function cancelAllRuns(
 function assertSelection(selection: RunSelection): void {
   if (!isObject(selection)) throw invalidInput('selection', 'must be `{ key }`, `{ tenant }` or both')
   const names = Object.fromEntries(Object.keys(selection).map((name) => [name, true]))
-  assertFields(names, { key: true, tenant: true })
+  assertFields(names, { key: 1, tenant: 1 })
   if ('key' in selection) assertLabel(selection.key, 'key', 512)
   if ('tenant' in selection) assertTenant(selection.tenant)
   if (selection.key === undefined && selection.tenant === undefined)

@@ -6,6 +6,8 @@ import {
   type MillraceErrorOptions,
 } from '../../base/errors/millrace-error.ts'
 import { someWrapped } from '../../base/errors/wrapped-errors.ts'
+import { ofRetryAfter, ofGiveUp } from '../../base/errors/known-options.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import { snoozeDelayMs } from '../queues/asked-delay.ts'
@@ -28,6 +30,7 @@ const standsForCause = Symbol.for('millrace.standsForCause')
  * if (response.status === 404) throw giveUp('the account no longer exists')
  */
 export function giveUp(reason: string | Error, options?: { cause?: unknown }): MillraceError {
+  assertArguments(ofGiveUp, [reason, options])
   return errorFor('GIVEN_UP', reason, { cause: options?.cause })
 }
 
@@ -51,6 +54,7 @@ export function retryAfter(
   reason: string | Error = 'asked for a later attempt',
   options?: { cause?: unknown },
 ): MillraceError {
+  assertArguments(ofRetryAfter, [when, reason, options])
   return errorFor('RETRY_AFTER', reason, { cause: options?.cause, details: timeDetails(when) })
 }
 

@@ -3,7 +3,7 @@ import type { RunAddress } from '../../base/api/run.ts'
 import { isHttpBatch } from '../../postgres/db/batch.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -27,7 +27,6 @@ export function keyOfRun(job: string, address: RunAddress): RunKey {
     throw invalidInput('id', 'must be a number, not a string: pass `Number(id)`, or `{ dedupeKey }`')
   if (!isObject(address)) throw invalidInput('id', 'must be a number, or `{ dedupeKey }`')
   assertTenantOrAll(address)
-  assertFields(address, { dedupeKey: true, tenant: true })
   assertLabel(address.dedupeKey, 'dedupeKey', 256)
   if (address.tenant !== undefined) assertTenant(address.tenant)
   return { id: null, dedupeKey: address.dedupeKey, tenant: address.tenant ?? null }

@@ -2,14 +2,16 @@ import {
   assertTransactionSource,
   type TransactionSource,
 } from '../../postgres/db/adapters/in-transaction-of.ts'
-import { assertFields, assertInteger } from '../../base/errors/assert.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
 import { dateText } from '../../base/errors/date-text.ts'
 import { describeSafely } from '../../base/errors/describe-error.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { ofStep } from '../../base/errors/known-options.ts'
+import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isStandardSchema } from '../../base/json/standard-schema.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
-import { nestedOptions, validateBackoff, validateMessage } from '../queues/validate-message.ts'
+import { validateBackoff, validateMessage } from '../queues/validate-message.ts'
 import { planCallMany, type MessageFor } from './call-many.ts'
 import { schemaOfSignal } from './check-signal.ts'
 import { runLimits } from './limits.ts'
@@ -29,7 +31,7 @@ import { planBatch, planTransaction } from './transaction-plan.ts'
 export function createStep(parts: StepParts): Step {
   const { tenant } = parts
   const reach = parts.reach as (name: string, plan: () => Plan) => Promise<never>
-  return {
+  const step: Step = {
     run: (name, work, options) =>
       reach(name, () => ({ kind: 'run', options: checked(work, options), work: (context) => work(context) })),
     transaction: (name: string, ...given: unknown[]) => reach(name, () => readTransaction(parts, given)),
@@ -40,7 +42,7 @@ export function createStep(parts: StepParts): Step {
       reach(name, () => ({ kind: 'sleep', wait: () => ({ at: dateText(time, 'time') }) })),
     waitFor: (name, options = {}) =>
       reach(name, () => {
-        assertOptions(options, { timeoutMs: true, schema: true })
+        assertObject(options)
         const { schema = schemaOfSignal(parts.code.signals, name) } = options
         if (schema !== undefined && !isStandardSchema(schema))
           throw invalidInput('schema', 'must be a Standard Schema, such as one of Zod')
@@ -56,36 +58,31 @@ export function createStep(parts: StepParts): Step {
     ) =>
       reach(name, () => {
         const messageFor = messagesOf(job, tenant)
-        assertOptions(options, { ...callFields, concurrency: true, allSettled: true })
+        assertObject(options)
         return planCallMany(job.name, inputs, options, messageFor)
       }),
   }
+  // a refusal ends the run like any other mistake in a step's plan
+  return refuseUnknown(step, ofStep, (error, [name]) =>
+    reach(name as string, () => {
+      throw error
+    }),
+  )
 }
 
-const stepFields = { maxAttempts: true, backoff: true, timeoutMs: true } as const
-const callFields = {
-  key: true,
-  priority: true,
-  delayMs: true,
-  maxAttempts: true,
-  leaseMs: true,
-  backoff: true,
-} as const
-
-function assertOptions(options: unknown, known: Record<string, true>, field = 'options'): void {
+function assertObject(options: unknown, field = 'options'): void {
   if (!isObject(options)) throw invalidInput(field, 'must be an object')
-  assertFields(options, known)
 }
 
 function checked(work: unknown, options: StepOptions = {}): StepOptions {
   if (typeof work !== 'function')
     throw invalidInput('work', 'must be a function. Only `step.transaction` takes a client before it')
-  assertOptions(options, stepFields)
+  assertObject(options)
   const { maxAttempts, timeoutMs, backoff } = options
   if (maxAttempts !== undefined) assertInteger(maxAttempts, 'maxAttempts', 1, 1000)
   if (timeoutMs !== undefined) assertInteger(timeoutMs, 'timeoutMs', 1, 86_400_000)
   if (backoff === undefined) return options
-  assertOptions(backoff, nestedOptions.backoff, 'backoff')
+  assertObject(backoff, 'backoff')
   validateBackoff(backoff, 'backoff')
   return options
 }
@@ -113,7 +110,7 @@ function planCall<Input>(
   tenant: string | null,
 ): WaitPlan {
   const messageFor = messagesOf(job, tenant)
-  assertOptions(options, callFields)
+  assertObject(options)
   return {
     kind: 'call',
     job: job.name,

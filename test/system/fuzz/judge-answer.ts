@@ -1,4 +1,4 @@
-import { errorCodes } from '../../../src/base/errors/codes.ts'
+import { errorStatuses } from '../../../src/base/errors/codes.ts'
 import { departures, problemsOf } from '../../server/http/suite/conformance.ts'
 import type { FuzzRequest } from './make-request.ts'
 import type { Answer } from './send-request.ts'
@@ -21,8 +21,8 @@ export function faultsOf(request: FuzzRequest, answer: Answer): string[] {
 /** The code of a problem decides its status. */
 function wrongCode(status: number, text: string): string[] {
   const { code } = JSON.parse(text) as { code: string }
-  if (!Object.hasOwn(errorCodes, code)) return [`the code ${code} is not documented`]
-  const expected: number = errorCodes[code as keyof typeof errorCodes].status
+  if (!Object.hasOwn(errorStatuses, code)) return [`the code ${code} is not documented`]
+  const expected: number = errorStatuses[code as keyof typeof errorStatuses]
   return expected === status ? [] : [`${code} came with ${status}`]
 }
 

@@ -1,6 +1,8 @@
 import { neon, neonConfig } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-serverless'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { ofCreateNeonFetchDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 import { uncached } from '../../../base/ports/uncached.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import type { Db, DrizzlePg } from '../port.ts'
@@ -22,6 +24,7 @@ import { storeClosed } from './store-closed.ts'
  * @throws INVALID_SETTING if the schema's name or the gateway is invalid
  */
 export function createNeonFetchDb(options: NeonFetchOptions): Db {
+  assertArguments(ofCreateNeonFetchDb, [options])
   const { url, schema = defaultSchema, environment = null } = options
   const gateway = gatewayAddress(options.gateway)
   const state = { closed: false }

@@ -4,6 +4,8 @@ import type { Db, DrizzlePg } from '../port.ts'
 import type { GatewayAddress } from './gateway-address.ts'
 import type { NeonClient } from './neon-client.ts'
 import { openNeonHttp } from './neon-http-db.ts'
+import { ofCreateNeonHttpDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 
 /** How to connect to a Neon database over HTTP. */
 export interface NeonHttpOptions extends NeonFetchOptions {
@@ -37,5 +39,6 @@ export interface NeonFetchOptions {
  * @throws INVALID_SETTING if the schema's name or the gateway is invalid
  */
 export function createNeonHttpDb(options: NeonHttpOptions): Db {
+  assertArguments(ofCreateNeonHttpDb, [options])
   return openNeonHttp({ neon, neonConfig, types, drizzle }, options)
 }

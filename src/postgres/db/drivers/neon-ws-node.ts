@@ -2,6 +2,8 @@ import { WebSocket, type ClientOptions } from 'ws'
 import type { Db } from '../port.ts'
 import { addressTimeout } from '../../../base/ports/node-address-timeout.ts'
 import { createNeonWsDb, type NeonWsOptions } from './neon-ws.ts'
+import { ofCreateNodeNeonWsDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 
 /** `ws` passes its options on to the socket. */
 class DistantWebSocket extends WebSocket {
@@ -17,5 +19,6 @@ class DistantWebSocket extends WebSocket {
  * @throws INVALID_SETTING if the schema's name is invalid
  */
 export function createNodeNeonWsDb(options: Omit<NeonWsOptions, 'webSocket'>): Db {
+  assertArguments(ofCreateNodeNeonWsDb, [options])
   return createNeonWsDb({ ...options, webSocket: DistantWebSocket })
 }

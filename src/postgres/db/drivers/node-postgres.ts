@@ -15,6 +15,8 @@ import { poolerCheckOf } from './pooler-check.ts'
 import { prepareFixed } from './prepare-fixed.ts'
 import { openSession } from './session.ts'
 import { storeClosed } from './store-closed.ts'
+import { ofCreateNodePostgresDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 
 /** How to connect to Postgres with `pg`: with a `url`, or with your own connections. */
 export interface NodePostgresOptions extends PoolOptions<pg.Pool> {
@@ -58,6 +60,7 @@ const uncheckedRun = 99
  * @throws INVALID_SETTING if the schema's name is invalid; INVALID_INPUT for a single connection instead of a pool
  */
 export function createNodePostgresDb(options: NodePostgresOptions): Db {
+  assertArguments(ofCreateNodePostgresDb, [options])
   const { schema = defaultSchema, environment = null, applicationName = 'millrace' } = options
   const tables = defineTables(schema)
   const shared = {

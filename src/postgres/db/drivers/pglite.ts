@@ -1,6 +1,8 @@
 import { PGlite } from '@electric-sql/pglite'
 import { drizzle } from 'drizzle-orm/pglite'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { ofCreatePgliteDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { batchInTransaction } from '../batch.ts'
 import { isInsideTransaction } from '../open-transaction.ts'
@@ -38,6 +40,7 @@ export interface PgliteOptions {
  * @throws INVALID_SETTING if the schema's name is invalid
  */
 export function createPgliteDb(options: PgliteOptions = {}): Db {
+  assertArguments(ofCreatePgliteDb, [options])
   const { schema = defaultSchema, environment = null } = options
   const tables = defineTables(schema)
   const given = options.pglite ?? options.drizzle?.$client

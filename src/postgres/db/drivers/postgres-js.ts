@@ -1,6 +1,8 @@
 import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
+import { ofCreatePostgresJsDb } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 import { endsWithin, within } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
@@ -59,6 +61,7 @@ type Use = <T>(work: () => Promise<T>) => Promise<T>
  * @throws INVALID_SETTING if the schema's name is invalid; INVALID_INPUT without a pool, or if it transforms whole rows
  */
 export function createPostgresJsDb(options: PostgresJsOptions): Db {
+  assertArguments(ofCreatePostgresJsDb, [options])
   const { schema = defaultSchema, environment = null } = options
   const pool = poolOf(options)
   const base = { tables: defineTables(schema), schema, environment }

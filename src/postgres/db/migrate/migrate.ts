@@ -1,4 +1,6 @@
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { ofMigrate } from '../../../base/errors/known-options.ts'
+import { assertArguments } from '../../../base/errors/unknown-options.ts'
 import type { Db, Executor } from '../port.ts'
 import { quotedText } from '../sql-text.ts'
 import { openFunctions, type OpenFunction } from '../grants/excess-grants.ts'
@@ -95,6 +97,7 @@ export interface Migrated {
  *   was one of several, during a tenant's move or without `confirmed`, or if a source has event types that are gone; ABORTED
  */
 export async function migrate(db: Db, options: MigrateOptions): Promise<Migrated> {
+  assertArguments(ofMigrate, [db, options])
   const grants = options.grantTo === undefined ? undefined : grantStatements(options.grantTo, db.schema)
   if (!db.capabilities.sessionLocks) {
     throw new MillraceError(

@@ -3,7 +3,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { shortPage } from '../../../base/api/page-sizes.ts'
 import { runStates, type RunQuery, type RunState } from '../../../base/api/run.ts'
-import { assertFields, assertInteger } from '../../../base/errors/assert.ts'
+import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { isObject } from '../../../base/json/is-object.ts'
 import { assertLabel, assertTenant } from '../../../base/names/labels.ts'
@@ -65,7 +65,6 @@ async function findPage(on: Executor, job: string, query: RunQuery, limit: numbe
 
 function assertQuery(query: RunQuery): void {
   if (!isObject(query as unknown)) throw invalidInput('filter', 'must be an object')
-  assertFields(query, { key: true, tenant: true, state: true, contains: true, limit: true, after: true })
   const { key, tenant, state, limit = shortPage.default } = query
   if (key !== undefined) assertLabel(key, 'key', 1024)
   if (tenant !== undefined) assertTenant(tenant)

@@ -80,6 +80,7 @@ function forGenerators(document: OpenApi): OpenApi {
         maxBytes: undefined,
         'x-maxBytes': value.maxBytes,
       }
+    if (value?.instead !== undefined) return { ...value, instead: undefined }
     const isLarge = [value?.type].flat().includes('integer') && (value?.maximum ?? Infinity) > maxInt32
     return isLarge ? { ...value, format: 'int64' } : value
   })

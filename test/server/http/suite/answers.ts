@@ -1,8 +1,8 @@
 import { sql } from 'drizzle-orm'
 import { expect } from 'vitest'
 import { runQuery } from '../../../../src/postgres/db/run.ts'
-import type { ErrorCode } from '../../../../src/base/errors/codes.ts'
-import { errorCodes } from '../../../../src/base/errors/codes.ts'
+import { errorTitles } from '../../../../src/base/errors/code-titles.ts'
+import { errorStatuses, type ErrorCode } from '../../../../src/base/errors/codes.ts'
 import type { Api } from './target.ts'
 
 /** A problem document, as far as the tests look. */
@@ -19,11 +19,11 @@ export interface Problem {
 export async function expectProblem(response: Response, code: ErrorCode, field?: string): Promise<Problem> {
   const problem = (await response.json()) as Problem
   expect(problem).toMatchObject({ code, ...(field === undefined ? {} : { field }) })
-  expect(response.status).toBe(errorCodes[code].status)
+  expect(response.status).toBe(errorStatuses[code])
   expect(problem).toMatchObject({
     type: `/errors/${code}`,
-    title: errorCodes[code].title,
-    status: errorCodes[code].status,
+    title: errorTitles[code],
+    status: errorStatuses[code],
   })
   expect(problem.detail.length).toBeGreaterThan(0)
   expect(response.headers.get('content-type')).toBe('application/problem+json')
