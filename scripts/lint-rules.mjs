@@ -94,7 +94,7 @@ const mayImport = {
   'node-ts-bus': [...ground, 'queues', 'wakes'],
   client: ['errors', 'json', 'api', 'ports'],
   // hooks over `millrace/live`
-  react: ['client'],
+  react: ['client', 'errors'],
   embedded: ['errors', 'ports'],
   gateway: ['errors', 'ports', 'db'],
   // puts Millrace together, in the same way for every runtime

@@ -6,13 +6,13 @@ import type { Results } from './subjects.ts'
 export const unchecked = new RegExp(
   [
     // objects of the user's, or handles and results that we have made
-    /\)\.(tx|db|ports|settings|millrace|jobs|stream|files|deployment|limit\.options)$/,
+    /\)\.(tx|db|ports|settings|millrace|jobs|stream|files|deployment|gateway|limit\.options)$/,
     /^(applyOutput|assertMigrated|workRoutes|openSealer|targetPolicyOf|MillraceError)\b/,
     /^(createEdge|openDatabase|startHttp)\(0\)|^(migrateDatabase|step\.transaction)\(1\)/,
     // their keys are event types
     /^(slack|discord)\(/,
-    // these have checks that say more: for each endpoint of an import, and for a filter's operators
-    /webhooks\.import\(1\)|\.filter$/,
+    // these have checks that say more: for each endpoint of an import, a filter's operators and a retention
+    /webhooks\.import\(1\)|\.filter$|[sS]tream\.configure\(0\)/,
     // callbacks, which get the arguments of a platform or a test runner
     /^(store|tested)\.(close|deliver)$|^app\.fetch$/,
     // also callbacks: see `assertCallbackOptions`
@@ -28,7 +28,7 @@ export const unchecked = new RegExp(
 export const checkedByServer = new Set(
   [
     ...['webhooks.create(0)', 'webhooks.update(1)', 'webhooks.sign(1)', 'sources.put(1)', 'tenants.put(1)'],
-    ...['schedules.put(1)', 'keys.create(0)', 'keys.update(1)', 'eventTypes.set(2)', 'stream.configure(0)'],
+    ...['schedules.put(1)', 'keys.create(0)', 'keys.update(1)', 'eventTypes.set(2)'],
     ...['queue.send(0)', 'queue.sendMany(0)', 'queue.update(1)', 'queue.configure(0)', 'topic.publish(0)'],
     ...['job.start(0)', 'job.cancelAll(0)', 'session.begin(0)', 'createToken(0)', 'createPortalLink(0)'],
   ].map((path) => `client.${path}`),
@@ -43,7 +43,7 @@ export const takesResults: [path: RegExp, result: keyof Results, ...signs: strin
   [/^store\.lock\.(renew|release)\(0\)$/, 'lock', 'token'],
   [/^client\.job\.\w+Failures\(0\)$/, 'failures', 'pattern'],
   [/^client\.stream\.publish(Many)?\(0\)$/, 'clientEvent', 'publishedAt'],
-  [/^answerChallenge\(0\)$/, 'request', 'body'],
+  [/^(answerChallenge|verifyWebhook|parseWebhook)\(0\)$/, 'request', 'body'],
   // `openDb` of `createEdge` gets the same address, whichever driver it is
   [/^create\w+Db\(0\)$/, 'address', 'environment'],
 ]

@@ -164,6 +164,7 @@ function isHandle(checker: Checker, type: Type): boolean {
     .getPropertiesOfType(type)
     .some(
       ({ flags, name }) =>
-        name === '~standard' || (flags & SymbolFlags.Method && !(flags & SymbolFlags.Optional)),
+        /^(~standard|__@callable)/.test(name) ||
+        (flags & SymbolFlags.Method && !(flags & SymbolFlags.Optional)),
     )
 }

@@ -4,7 +4,6 @@ import type { TestApp } from '../../src/app/testing/test-app.ts'
 import type { FailureGroup } from '../../src/base/api/job-failures.ts'
 import type { Client } from '../../src/client/client.ts'
 import type { ClaimedMessage, DeadLetter, WaitingMessage } from '../../src/client/queues.ts'
-import type { ReadEvent } from '../../src/client/types.ts'
 import type { EventMap, ReadEventOf } from '../../src/events/streams/stream-handle.ts'
 import type { Millrace } from '../../src/millrace.ts'
 import type { databaseOf } from '../../src/runtime/edge/open-database.ts'
@@ -30,7 +29,7 @@ export interface Results {
   lock: NonNullable<Awaited<ReturnType<LockHandle['acquire']>>>
   failures: FailureGroup
   event: ReadEventOf<EventMap>
-  clientEvent: ReadEvent
-  request: VerifyWebhookInput
+  clientEvent: ReadEventOf<EventMap> & { stream: string }
+  request: VerifyWebhookInput & ReturnType<TestApp['delivered']>[number]
   address: ReturnType<typeof databaseOf>
 }

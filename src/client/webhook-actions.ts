@@ -159,7 +159,7 @@ export interface WebhookActions {
   eventDeliveries(
     stream: string,
     offset: number,
-    options?: CallOptions & { limit?: number | undefined; cursor?: string | undefined },
+    options?: CallOptions & { limit?: number | undefined; cursor?: string | undefined; tenant?: string },
   ): Promise<{ deliveries: EventDelivery[]; next: string | null }>
   /** The latest attempts, newest first: failures, retries, and up to a thousand that succeeded at once. */
   attempts(

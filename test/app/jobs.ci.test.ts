@@ -35,40 +35,6 @@ it('Q3: concurrent sends share commits, except those that are invalid or belong 
   expect(new Set(rows.map(({ commit }) => commit)).size).toBeLessThan(numbers.length / 2)
 })
 
-it('warns once of each option that a queue or a topic ignores, and still makes the call', async () => {
-  const warn = vi.fn<(facts: object, text: string) => void>()
-  const { store } = apps.create({ log: { ...silentLog, warn } })
-  await store.queue('loose').send({ data: 1, type: 'a' })
-  const known = { limit: 1, types: ['b'], leaseMs: 1000, waitMs: 0, signal: AbortSignal.any([]) }
-  await store.queue('loose').claim({ ...known, type: undefined } as object)
-  expect(warn).not.toHaveBeenCalled()
-  const unknown: object = { type: 'b' }
-  const queue = store.queue('loose')
-  const { messages } = await queue.claim(unknown)
-  expect(messages).toMatchObject([{ type: 'a' }])
-  await store.transaction((tx) => store.queue('loose').claim({ ...unknown, tx } as object))
-  await queue.extend(messages, unknown)
-  await queue.peek('ready', unknown)
-  for (const name of ['deadLetters', 'redrive', 'purgeDeadLetters'] as const) await queue[name](unknown)
-  await store.topic('loose').publish([{ data: 1 }], unknown)
-  const held = messages.map((message) => ({ ...message, reason: 'done' }))
-  const settles = ['ack', 'giveBack', 'retry', 'fail'] as const
-  await store.transaction((tx) => queue.ack(held, { tx }))
-  for (const name of settles) await queue[name](held, unknown)
-  await queue.update(1, { priority: 1 }, unknown)
-  await queue.cancel([1], unknown)
-  await queue.configure({ paused: false }, unknown)
-  const others = ['extend', 'peek', 'deadLetters', 'redrive', 'purgeDeadLetters']
-  const writes = [...settles, 'update', 'cancel', 'configure']
-  expect(warn.mock.calls.map(([, text]) => text)).toEqual([
-    'queue.claim ignores the unknown option "type"',
-    'queue.claim ignores the unknown option "tx"',
-    ...others.map((name) => `queue.${name} ignores the unknown option "type"`),
-    'topic.publish ignores the unknown option "type"',
-    ...writes.map((name) => `queue.${name} ignores the unknown option "type"`),
-  ])
-})
-
 it("keeps a run's tenant and its schema's output if an update replaces its headers", async () => {
   const app = apps.create({ name: 'edited' })
   const input = z.number().transform((n) => n * 2)

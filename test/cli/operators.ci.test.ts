@@ -48,16 +48,12 @@ it('the library and the HTTP API refuse the same values', async () => {
       await expect(call(), String(call)).rejects.toMatchObject({ code })
 })
 
-it('the library warns of what the HTTP API or the command line refuses', async () => {
+it('the library refuses what the HTTP API or the command line refuses', async () => {
   const id = await create('warned')
-  warnings.length = 0
-  await store.webhooks.resume(id, { skipRetries: true })
-  await store.webhooks.seek(id, { offset: 0, time: new Date() })
-  await store.webhooks.redrive(id, { ids: [1] })
-  await store.webhooks.rotateSecret(id, { overlap: 0 })
-  expect(warnings).toEqual(
-    ['"skipRetries"', '"time"', '"ids"', '"overlap"'].map((text) => expect.stringContaining(text)),
-  )
+  await expect(store.webhooks.resume(id, { skipRetries: true })).rejects.toThrow('skipRetries is not')
+  await expect(store.webhooks.seek(id, { offset: 0, time: new Date() })).rejects.toThrow('time cannot')
+  await expect(store.webhooks.redrive(id, { ids: [1] })).rejects.toThrow('ids is not')
+  await expect(store.webhooks.rotateSecret(id, { overlap: 0 })).rejects.toThrow('`overlapMs`')
 })
 
 it('pausing an unknown queue warns, and the list shows the pause', async () => {

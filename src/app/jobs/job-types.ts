@@ -319,7 +319,7 @@ export interface Runs<
    *
    * @example
    * const { runs, next } = await welcome.list({ tenant: 'acme', state: 'failed' })
-   * @throws INVALID_INPUT, also for an unknown field
+   * @throws INVALID_INPUT
    */
   list(query?: RunQuery, options?: TxOption): Promise<RunList<Saved<Result>, Progress>>
   /** Sends a signal that needs no value. */

@@ -61,13 +61,13 @@ function assertMembers(schema: Schema, members: object, path: string): void {
   const at = path === '' ? '' : `${path}.`
   // in the library, a field may be undefined, which is the same as none
   const given = Object.entries(members).filter(([, value]) => value !== undefined)
-  for (const name of required)
-    if (!given.some(([one]) => one === name)) throw invalidInput(`${at}${name}`, 'is required')
-  for (const [name, value] of given) {
+  // first, because a misspelled field is also a missing one
+  for (const [name] of given)
     if (!Object.hasOwn(properties, name))
       throw unknownField(name, Object.keys(properties), at, schema.instead?.[name])
-    assertMatches(properties[name]!, value, `${at}${name}`)
-  }
+  for (const name of required)
+    if (!given.some(([one]) => one === name)) throw invalidInput(`${at}${name}`, 'is required')
+  for (const [name, value] of given) assertMatches(properties[name]!, value, `${at}${name}`)
 }
 
 function assertMap({ countedApart, ...limits }: Schema, map: object, path: string): void {

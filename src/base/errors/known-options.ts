@@ -329,7 +329,6 @@ export const ofConsumer: KnownCalls = {
 
 const stepTakesRun2: Fields = { backoff: storeTakesQueueSend0Backoff, maxAttempts: 1, timeoutMs: 1 }
 const stepTakesRun: KnownArguments = [1, 1, stepTakesRun2]
-const stepTakesCall1: Fields = { name: 1 }
 export const ofStep: KnownCalls = {
   run: stepTakesRun,
   transaction: [1, 1, stepTakesRun2, stepTakesRun2],
@@ -337,8 +336,8 @@ export const ofStep: KnownCalls = {
   sleep: storeTakesWebhooksDelivery,
   sleepUntil: storeTakesWebhooksDelivery,
   waitFor: [1, { schema: 1, timeoutMs: 1 }],
-  call: [1, stepTakesCall1, 1, { backoff: storeTakesQueueSend0Backoff, delayMs: 1, key: 1, leaseMs: 1, maxAttempts: 1, priority: 1 }],
-  callMany: [1, stepTakesCall1, 1, { allSettled: 1, backoff: storeTakesQueueSend0Backoff, concurrency: 1, delayMs: 1, key: 1, leaseMs: 1, maxAttempts: 1, priority: 1 }, 1],
+  call: [1, 1, 1, { backoff: storeTakesQueueSend0Backoff, delayMs: 1, key: 1, leaseMs: 1, maxAttempts: 1, priority: 1 }],
+  callMany: [1, 1, 1, { allSettled: 1, backoff: storeTakesQueueSend0Backoff, concurrency: 1, delayMs: 1, key: 1, leaseMs: 1, maxAttempts: 1, priority: 1 }, 1],
 }
 
 const testedTakesNow: KnownCalls = {
@@ -355,16 +354,16 @@ export const ofTested: KnownCalls = {
 }
 
 const clientTakesStreamPublish1: Fields = { idempotencyKey: 1, signal: 1 }
-const clientTakesStreamPublish: KnownArguments = [{ data: 1, dataText: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt offset publishedAt" }, clientTakesStreamPublish1]
+const clientTakesStreamPublish: KnownArguments = [{ data: 1, dataText: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt offset publishedAt publishedUs stream" }, clientTakesStreamPublish1]
 const clientTakesStreamHead: KnownArguments = [storeTakesWebhooksChallenge1]
 const clientTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesWebhooksChallenge1]
 const clientTakesWebhooksCreate: KnownArguments = [1, clientTakesStreamPublish1]
 const clientTakesWebhooksHistory1: Fields = { cursor: 1, limit: 1, signal: 1 }
+const clientTakesWebhooksEventDeliveries2: Fields = { cursor: 1, limit: 1, signal: 1, tenant: 1 }
 const clientTakesSourcesList: KnownArguments = [clientTakesWebhooksHistory1]
 const clientTakesJobRetryFailures: KnownArguments = [{ pattern: 1, state: 1, '=': "pattern at count error runId" }, { onProgress: 1, signal: 1 }]
 const clientTakesJobGet: KnownArguments = [jobTakesOutputItself0, { signal: 1, tenant: 1 }]
 const clientTakesJobOutputItself: KnownArguments = [jobTakesOutputItself0, { after: 1, signal: 1, tenant: 1 }]
-const clientTakesJobChildren2: Fields = { cursor: 1, limit: 1, signal: 1, tenant: 1 }
 const clientTakesQueueAck: KnownArguments = [storeTakesQueueAck0, storeTakesWebhooksChallenge1]
 export const ofClient: KnownCalls = {
   stream: {
@@ -426,7 +425,7 @@ export const ofClient: KnownCalls = {
     history: [1, clientTakesWebhooksHistory1],
     deliveries: [1, { cursor: 1, key: 1, limit: 1, messageId: 1, search: 1, signal: 1, since: 1, state: 1, types: 1, until: 1 }],
     delivery: clientTakesEventTypesRemove,
-    eventDeliveries: [1, 1, clientTakesWebhooksHistory1],
+    eventDeliveries: [1, 1, clientTakesWebhooksEventDeliveries2],
     attempts: [1, { cursor: 1, limit: 1, offset: 1, outcome: 1, signal: 1, since: 1, until: 1 }],
   },
   sources: {
@@ -458,7 +457,7 @@ export const ofClient: KnownCalls = {
       '()': clientTakesJobOutputItself,
     },
     readOutput: clientTakesJobOutputItself,
-    children: [jobTakesOutputItself0, 1, clientTakesJobChildren2],
+    children: [jobTakesOutputItself0, 1, clientTakesWebhooksEventDeliveries2],
     logs: [jobTakesOutputItself0, { after: 1, limit: 1, signal: 1, tenant: 1 }],
     attempts: clientTakesJobGet,
     signal: [jobTakesOutputItself0, 1, 1, { idempotencyKey: 1, signal: 1, tenant: 1 }],
@@ -518,7 +517,7 @@ export const ofClient: KnownCalls = {
   },
   keys: {
     create: clientTakesWebhooksCreate,
-    list: [clientTakesJobChildren2],
+    list: [clientTakesWebhooksEventDeliveries2],
     update: clientTakesEventTypesRemove,
     revoke: storeTakesWebhooksChallenge,
   },

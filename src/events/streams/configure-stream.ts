@@ -3,7 +3,7 @@ import { sql } from 'drizzle-orm'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import { unknownField } from '../../base/errors/unknown-options.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import { assertSharedName, isOwnStream } from '../../base/names/names.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { retentionWarning } from './consumer-warnings.ts'
@@ -64,16 +64,14 @@ export async function configureStream(
   return { retention, warning }
 }
 
-const known: ReadonlySet<string> = new Set<keyof Retention>(['ageMs', 'count', 'keepUnread'])
+const known: Record<keyof Retention, 1> = { ageMs: 1, count: 1, keepUnread: 1 }
 
 /** @throws INVALID_INPUT */
 export function assertRetention(change: Partial<Retention>): void {
   if (typeof change !== 'object' || change === null || Array.isArray(change)) {
     throw invalidInput('retention', 'must be an object')
   }
-  for (const name of Object.keys(change)) {
-    if (!known.has(name)) throw unknownField(name, [...known], 'retention.')
-  }
+  assertFields(change, known, 'retention.')
   if (typeof (change.keepUnread ?? false) !== 'boolean') {
     throw invalidInput('retention.keepUnread', 'must be true, false, or null for the default')
   }

@@ -110,8 +110,8 @@ export function expose<Handle extends object, Opened extends Target>(
       }
     const fullName = owner === undefined ? name : `${owner}.${name}`
     if (!('calls' in described)) {
-      const takes = known[name] as KnownArguments | undefined
-      return (...given: unknown[]) => enter(path, { ...described, takes }, fullName, methodOf, given)
+      const call = { ...described, takes: known[name] as KnownArguments | undefined }
+      return (...given: unknown[]) => enter(path, call, fullName, methodOf, given)
     }
     const { calls, assertName } = described
     if (assertName === undefined) return expose<object, Opened>(calls, own!, path, methodOf, name)
@@ -155,7 +155,7 @@ function enter<Opened extends Target>(
 
 function start<Opened extends Target>(
   path: CallPath<Opened>,
-  call: Call,
+  call: CheckedCall,
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {

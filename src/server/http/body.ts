@@ -1,5 +1,6 @@
 import { joinBytes } from '../../base/json/join-bytes.ts'
 import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { parseJson } from '../../base/json/scan.ts'
 import { objectSlices } from '../../base/json/slices.ts'
@@ -116,6 +117,18 @@ export async function readOptionalObject(request: Request): Promise<object> {
   // on Node, every POST has a stream, and a request without a body doesn't have to send its length
   const { text } = await readBody(request, { maxBytes: smallBodyBytes })
   return text === '' ? {} : toObject(text)
+}
+
+/**
+ * For a route that takes no body. It would otherwise delete everything despite `{"ids":[1]}` or `{"dryRun":true}`.
+ *
+ * @throws like readJsonObject
+ */
+export async function assertNoFields(request: Request): Promise<void> {
+  if (request.method === 'GET' || request.method === 'HEAD' || request.bodyUsed) return
+  const text = new TextDecoder().decode(await readBytes(request, smallBodyBytes)).trim()
+  // some clients send null for no body
+  if (text !== '' && text !== 'null') assertFields(toObject(text), {})
 }
 
 /**

@@ -4,6 +4,7 @@ import { isMillraceError, MillraceError } from '../../base/errors/millrace-error
 import { mayHaveCommitted } from '../../postgres/db/may-have-committed.ts'
 import { assertMayCall, keepToTenant } from './access.ts'
 import { admit } from './admit.ts'
+import { assertNoFields } from './body.ts'
 import type { Gate } from './auth.ts'
 import { notifyHost, type AppOptions } from './context.ts'
 import { problemResponse } from './problem.ts'
@@ -133,6 +134,7 @@ function serveKeyed(
     if (!('caller' in c)) return c
     if (isStrict) assertKnown(query, parameters)
     const hasKey = route.repeat === 'replays' && c.req.header('idempotency-key') !== undefined
+    if (route.body === undefined) await assertNoFields(c.req.raw)
     return wakingInDoubt(hono, route, host, () =>
       hasKey ? handleOnce(c, host, async () => handle(c, query)) : handle(c, query),
     )

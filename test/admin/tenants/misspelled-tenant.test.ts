@@ -1,5 +1,4 @@
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createClient } from '../../../src/client/client.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
@@ -77,12 +76,10 @@ it.each(Object.entries(takingNone))('%s refuses a tenant where it has no effect'
   await expect(call({ tenant: 'acme' })).rejects.toMatchObject(refusal('tenant'))
 })
 
-it('accepts other extra fields, and any field beside a tenant', async () => {
-  const tenantsOf = async (range: object, options?: object): Promise<unknown[]> =>
-    (await orders().read(range, options)).events.map(({ tenant }) => tenant)
-  const extra = { requestId: 'r', tenantId: undefined, event: 'e', attempt: 1, app: {} }
-  expect(await tenantsOf(extra, { customerId: 'c' })).toEqual(['acme', 'globex'])
-  expect(await tenantsOf({ tenant: 'acme', tenantId: 7 }, { tenant: 'acme' })).toEqual(['acme'])
+it('refuses another name also beside a tenant, and accepts a field that is undefined', async () => {
+  const beside: object = { tenant: 'acme', tenantId: 7 }
+  await expect(orders().read(beside)).rejects.toThrow('tenantId is not a known field: use `tenant`')
+  expect((await orders().read({ tenantId: undefined } as object)).events).toHaveLength(2)
 })
 
 describe('the command line', () => {
@@ -116,9 +113,7 @@ it('the command line leaves out a tenant that it was not given', async () => {
     expect(await run(command.split(' '), { env: envOf(server) })).toMatchObject({ code: 0 })
 })
 
-it('a list warns of a `next` in the option of other lists, and returns its first page', async () => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
-  onTestFinished(() => warn.mockRestore())
+it('a list refuses a `next` in the option of other lists, with which a loop would never end', async () => {
   const client = createClient({ url: server.url, key: server.rootKey })
   const stream = client.stream('orders')
   const lists: [string, string, (store: Millrace) => Calls[string]][] = [
@@ -138,12 +133,7 @@ it('a list warns of a `next` in the option of other lists, and returns its first
     ['cursor', 'after', ({ sources }) => sources.list],
     ['cursor', 'after', ({ keys }) => keys.list],
   ]
-  for (const [name, right, listOf] of lists) {
-    warn.mockClear()
-    // a log gets each warning only once
-    const log = { ...silentLog, warn: (facts: object, message: string) => warn(message, facts) }
-    const list = listOf(createMillrace({ db: server.db, ports: { ...createSystemPorts(), log } }))
-    expect(await list({ [name]: 'z' })).toEqual(await list({}))
-    expect(warn.mock.calls).toEqual([[expect.stringContaining(`as "${right}"`), { option: name }]])
-  }
+  const store = createMillrace({ db: server.db })
+  for (const [name, right, listOf] of lists)
+    await expect(listOf(store)({ [name]: 'z' })).rejects.toThrow(`pass a page's \`next\` as \`${right}\``)
 })

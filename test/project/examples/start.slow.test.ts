@@ -69,7 +69,7 @@ describe('npm start', { timeout }, () => {
   })
 
   it("only lets the server's operators use the example's routes", async () => {
-    const client = createClient(server)
+    const client = createClient({ url: server.url, key: server.key })
     const { url } = await client.createPortalLink({ tenant: 'acme', stream: 'example-events' })
     const limited = await Promise.all([
       client.keys.create({ name: 'n', scopes: ['read', 'publish', 'manage'], streamPrefix: 'other' }),
@@ -193,13 +193,13 @@ describe('npm start', { timeout }, () => {
 
   it("prints no escape codes of an order's id", async () => {
     const event = { type: 'order.placed', tenant: 'acme', data: { id: 'a\u001b[2Jb', total: 1 } }
-    await createClient(server).stream('example-events').publish(event)
+    await createClient({ url: server.url, key: server.key }).stream('example-events').publish(event)
     await server.said('a [2Jb: Acme has got the webhook')
     expect(server.output()).not.toContain('\u001b[2J')
   })
 
   it("prints every delivery of a user's own webhook", async () => {
-    const client = createClient(server)
+    const client = createClient({ url: server.url, key: server.key })
     await client.webhooks.create({
       stream: 'orders',
       url: `${server.url.replace('localhost', '127.0.0.1')}/receiver`,

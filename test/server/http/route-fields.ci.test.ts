@@ -108,6 +108,14 @@ async function send({ route, name }: Pick<Field, 'route' | 'name'>, value: unkno
   return api.request(`${path}?${query}`, { method, headers, body: JSON.stringify(body) })
 }
 
+it('each route with a key refuses a parameter or a field that it does not know', async () => {
+  for (const route of Object.keys(examples).filter((name) => / \/v1\/(?!session)/.test(name)))
+    for (const name of route.startsWith('GET') ? ['?odd'] : ['?odd', 'odd']) {
+      const { detail } = await (await send({ route, name }, 1)).json().catch(() => ({}))
+      expect.soft(detail, `${route} with ${name}`).toMatch(/\bodd is not a known field/)
+    }
+})
+
 async function expectRefusal(field: Field, value: unknown, isRefused: boolean): Promise<void> {
   const response = await send(field, value)
   const about = `${field.route} with ${field.name} ${String(value).slice(0, 20)}: ${(await response.text()).slice(0, 300)}`

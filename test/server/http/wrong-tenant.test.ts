@@ -59,7 +59,7 @@ describe.each([
   it.each(
     Object.entries({
       read: () => client.stream(stream).read(wrong),
-      follow: () => client.stream(stream).follow(wrong).next(),
+      follow: async () => client.stream(stream).follow(wrong).next(),
       search: () => client.stream(stream).search(wrong),
       'consumer.read': () => client.stream(stream).consumer('c').read(wrong),
       publish: () => client.stream(stream).publish({ ...event, ...wrong }),

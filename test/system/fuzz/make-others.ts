@@ -11,7 +11,7 @@ interface Server {
 
 /** Things that belong to somebody else: every session knows their ids, and none has made them. */
 export async function makeOthers(server: Server, random: Random): Promise<KnownThings> {
-  const client = createClient(server)
+  const client = createClient({ url: server.url, key: server.key })
   const known = createKnownThings(random)
   const keep = (tag: string, answer: unknown): void => known.learn(tag, answer)
   keep('keys', await client.keys.create({ name: 'of others', scopes: ['read'], streamPrefix: 'others' }))
@@ -26,7 +26,7 @@ export async function makeOthers(server: Server, random: Random): Promise<KnownT
 
 /** Makes several, since sessions delete them. Their stream's types have examples, which a request can be signed for. */
 export async function makeWebhooks(server: Server, known: KnownThings, stream: string): Promise<void> {
-  const client = createClient(server)
+  const client = createClient({ url: server.url, key: server.key })
   const webhook = { stream, url: `${server.receiverUrl}/fails`, maxAttempts: 50, allTenants: true }
   for (let made = 0; made < 10; made++) known.learn('webhooks', await client.webhooks.create(webhook))
   for (const type of types) await client.eventTypes.set(stream, type, { example: 1 })

@@ -99,7 +99,7 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
     await platform.untilArrived(4, 2_000)
     const now = platform.time.clock.date()
     const signed = await Promise.all(
-      platform.endpoints.arrivals.map((one) => verifyWebhook({ ...one, secret, now })),
+      platform.endpoints.arrivals.map(({ headers, body }) => verifyWebhook({ headers, body, secret, now })),
     )
     expect(signed.map(({ id }) => id === signed[0]!.id)).toEqual([true, true, true, false])
     expect(new Set(platform.endpoints.arrivals.slice(0, 3).map(({ body }) => body)).size).toBe(1)

@@ -67,7 +67,7 @@ it.each<[string, object]>([
   ['auth conflicts', { url: 'https://a:§@a.example', auth: oauth }],
   ['Authorization header', { auth: oauth, secretHeaders: { Authorization: '§' } }],
   ['auth.type must be one of basic, oauth2', { auth: { type: '§' } }],
-  ['auth must be a JSON object or null', { auth: '§' }],
+  ['auth must be an object', { auth: '§' }],
   ['auth.clientSecret is required', { auth: { ...oauth, clientSecret: undefined } }],
   ['auth.clientId must not be empty', { auth: { ...oauth, clientId: '' } }],
   ['auth.tokenUrl points to an address', { auth: { ...oauth, tokenUrl: 'https://[::1]/' } }],

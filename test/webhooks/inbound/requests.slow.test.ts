@@ -289,7 +289,7 @@ describe('types', () => {
 
   it.each([1, 2])("can't be chosen with the typeVersion %i, in code or over HTTP", async (typeVersion) => {
     const [app, input] = [openApp(), { provider: 'meta', secret: 'secret', typeVersion } as const]
-    const refusal = /typeVersion is gone: remove it. If it was 1, first /
+    const refusal = /typeVersion is not an option: remove it. If it was 1, first /
     expect(() => app.source(freshName(), input)).toThrow(refusal)
     await expect(siteOf(app, rootKey).client.sources.put(freshName(), input)).rejects.toThrow(refusal)
   })

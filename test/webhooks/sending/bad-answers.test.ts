@@ -56,7 +56,7 @@ describe('an answer that names a charset', () => {
   it.for([createNodeSender, createFetchSender])('is decoded by sender %#', async (create) => {
     const head = 'HTTP/1.1 500 Oops\r\ncontent-type: text/plain;charset=ISO-8859-1\r\ncontent-length: 8'
     const url = await answering(latin1(`${head}\r\n\r\nungültig`))
-    const options = { policy: { allowInsecure: true }, fetch }
+    const options = { policy: { allowInsecure: true }, ...(create === createFetchSender && { fetch }) }
     const sender = create(options)
     closing.push(() => sender.close())
     const request = { url, headers: {}, body: '{}', timeoutMs: 20_000, cancel: createCancel() }

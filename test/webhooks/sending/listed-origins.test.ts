@@ -83,9 +83,10 @@ describe('W6: a listed origin', () => {
     ['name', 'http://receiver:5001\\@other/'],
     ['name', 'http://10.0.0.7:5001/'],
   ])('opens no other %s: %s', async (_what, url) => {
-    const options = { policy, resolve: resolvingTo('10.0.0.7'), fetch: async () => new Response() }
-    for (const create of [createNodeSender, createHttp2Sender, createFetchSender])
-      expect(await post(create(options), url)).toMatchObject(forbidden)
+    const options = { policy, resolve: resolvingTo('10.0.0.7') }
+    const byFetch = createFetchSender({ ...options, fetch: async () => new Response() })
+    for (const sender of [createNodeSender(options), createHttp2Sender(options), byFetch])
+      expect(await post(sender, url)).toMatchObject(forbidden)
   })
 
   it.each([

@@ -242,7 +242,10 @@ describe('a serializable step', () => {
       await stop.reached
       await job.pass(day)
       expect(await job.claim()).toEqual([])
-      const ending = call === 'cancel' ? job.cancel(id) : job.queue[call]([{ ...message!, reason: 'no' }])
+      const ending =
+        call === 'cancel'
+          ? job.cancel(id)
+          : job.queue[call]([{ ...message!, reason: call === 'fail' ? 'no' : undefined }])
       await untilWaiting()
       stop.goOn()
       await ending

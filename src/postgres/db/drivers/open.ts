@@ -39,16 +39,17 @@ export interface OpenDbOptions {
  * @throws INVALID_SETTING, with a message of one line that never contains the URL
  */
 export async function openDb(options: OpenDbOptions): Promise<Db> {
-  const { driver = 'auto', ...rest } = options
+  const { driver = 'auto', gateway, ca, idleMs, ...rest } = options
+  const { url, schema, environment } = options
   assertDatabaseUrls(options)
   switch (driver) {
     case 'auto':
     case 'node-postgres':
-      return (await import('./node-postgres.ts')).createNodePostgresDb(rest)
+      return (await import('./node-postgres.ts')).createNodePostgresDb({ ...rest, ca, idleMs })
     case 'neon-ws':
-      return (await import('./neon-ws-node.ts')).createNodeNeonWsDb(rest)
+      return (await import('./neon-ws-node.ts')).createNodeNeonWsDb({ ...rest, gateway })
     case 'neon-http':
-      return (await import('./neon-http.ts')).createNeonHttpDb(rest)
+      return (await import('./neon-http.ts')).createNeonHttpDb({ url, schema, environment, gateway })
     default:
       throw new MillraceError(
         'INVALID_SETTING',
