@@ -31,6 +31,18 @@ export const checkedByServer = new Set(
     ...['schedules.put(1)', 'keys.create(0)', 'keys.update(1)', 'eventTypes.set(2)'],
     ...['queue.send(0)', 'queue.sendMany(0)', 'queue.update(1)', 'queue.configure(0)', 'topic.publish(0)'],
     ...['job.start(0)', 'job.cancelAll(0)', 'session.begin(0)', 'createToken(0)', 'createPortalLink(0)'],
+    // and these into its query
+    ...[
+      'runs(0)',
+      'streams(0)',
+      'queues(0)',
+      'keys.list(0)',
+      'job.list(0)',
+      'job.children(2)',
+      'queue.redrive(0)',
+    ],
+    ...['list(0)', 'deliveries(1)', 'attempts(1)', 'eventDeliveries(2)'].map((call) => `webhooks.${call}`),
+    ...['steps', 'logs', 'cancel', 'retry', 'token'].map((call) => `job.${call}(1)`),
   ].map((path) => `client.${path}`),
 )
 

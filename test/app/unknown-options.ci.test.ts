@@ -21,7 +21,11 @@ const entries: Record<string, [string]> = JSON.parse(read('tsconfig.json')).comp
 const odd: never = { odd: 1 } as never
 
 let server: ApiServer
-beforeAll(async () => void (server = await startApiServer()))
+let webhookId: string
+beforeAll(async () => {
+  server = await startApiServer()
+  webhookId = (await clientOf().webhooks.create({ stream: 'quiet', url: server.url, paused: true })).id
+})
 afterAll(() => server.close())
 
 /** An object for each depth at which `fields` can have an unknown field. */
@@ -100,7 +104,9 @@ describe('an unknown option is refused, at any depth', () => {
       .split('.')
       .reduce<any>((at, name) => (typeof at === 'function' ? at('a') : at)[name], clientOf())
     const body = /send|publish|schedules|start/.test(path) ? { data: 1, odd: 1 } : odd
-    const before = Array.from({ length: Number(position) }, () => (path.includes('queue') ? 1 : 'a'))
+    const before = Array.from({ length: Number(position) }, () =>
+      /queue|job/.test(path) ? 1 : path.includes('webhooks.update') ? webhookId : 'a',
+    )
     await expect(call(...before, /Many|topic/.test(path) ? [body] : body)).rejects.toThrow(
       /\bodd is not a known/,
     )
@@ -115,7 +121,15 @@ describe('an unknown option is refused, at any depth', () => {
   })
 })
 
-const clientOf = (): ReturnType<typeof createClient> => createClient({ url: server.url, key: server.rootKey })
+function clientOf(): ReturnType<typeof createClient> {
+  // like a page of the server, which alone may begin a session
+  const fromPage: typeof fetch = (url, init) =>
+    fetch(url, {
+      ...init,
+      headers: { ...init?.headers, origin: server.url, 'sec-fetch-site': 'same-origin' },
+    })
+  return createClient({ url: server.url, key: server.rootKey, fetch: fromPage })
+}
 
 describe('the refusal says what to write instead', () => {
   it.each<[string, (store: any) => unknown]>([
@@ -168,7 +182,7 @@ describe('these are no mistakes', () => {
       data: 1,
       target: { kind: 'queue', name: 'back' },
     })
-    await store.schedules.put('back', { ...schedule, paused: true } as never)
+    await store.schedules.put('back', { ...schedule, data: 2 } as never)
     await store.stream('back').configure((await store.stream('back').info())!.retention)
     const lock = store.lock('back')
     await lock.release((await lock.tryAcquire({ ttlMs: 1000 }))!)

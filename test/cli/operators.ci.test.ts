@@ -9,12 +9,10 @@ import { envOf, run } from './support/run.ts'
 let server: ApiServer
 let client: Client
 let store: ReturnType<typeof createMillrace>
-const warnings: string[] = []
 
 beforeAll(async () => {
   server = await startApiServer()
   client = createClient({ url: server.url, key: server.rootKey })
-  const log = { ...silentLog, warn: (_, text) => void warnings.push(text) }
   store = createMillrace({ db: server.db, ports: { ...createSystemPorts(), log } })
 })
 afterAll(() => server.close())

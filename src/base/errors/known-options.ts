@@ -17,12 +17,11 @@ export const ofCreateNodePostgresDb: KnownArguments = [{ allowExitOnIdle: 1, app
 
 export const ofCreatePostgresJsDb: KnownArguments = [{ ca: 1, directUrl: 1, drizzle: 1, environment: 1, schema: 1, sql: 1, '=': "environment gateway url" }]
 
-const createNodeNeonWsDbTakes0Gateway: Fields = { host: 1, port: 1, '|': 1 }
-export const ofCreateNodeNeonWsDb: KnownArguments = [{ applicationName: 1, directUrl: 1, drizzle: 1, environment: 1, gateway: createNodeNeonWsDbTakes0Gateway, maxConnections: 1, pool: 1, schema: 1, url: 1, '=': "environment ca" }]
+export const ofCreateNodeNeonWsDb: KnownArguments = [{ applicationName: 1, directUrl: 1, drizzle: 1, environment: 1, gateway: 1, maxConnections: 1, pool: 1, schema: 1, url: 1, '=': "environment ca" }]
 
-export const ofCreateNeonHttpDb: KnownArguments = [{ drizzle: 1, environment: 1, gateway: createNodeNeonWsDbTakes0Gateway, schema: 1, url: 1, '=': "environment ca" }]
+export const ofCreateNeonHttpDb: KnownArguments = [{ drizzle: 1, environment: 1, gateway: 1, schema: 1, url: 1, '=': "environment ca" }]
 
-export const ofCreateNeonFetchDb: KnownArguments = [{ environment: 1, gateway: createNodeNeonWsDbTakes0Gateway, schema: 1, url: 1, '=': "environment ca" }]
+export const ofCreateNeonFetchDb: KnownArguments = [{ environment: 1, gateway: 1, schema: 1, url: 1, '=': "environment ca" }]
 
 export const ofCreatePgliteDb: KnownArguments = [{ dataDir: 1, drizzle: 1, environment: 1, pglite: 1, schema: 1, '=': "environment ca gateway url" }]
 
@@ -64,9 +63,9 @@ export const ofUseRun: KnownArguments = [{ token: 1, url: 1 }]
 
 export const ofUseStream: KnownArguments = [{ after: 1, stream: 1, token: 1, types: 1, url: 1, whileHidden: 1, tenant: "create the token for the tenant" }]
 
-export const ofAnswerChallenge: KnownArguments = [{ endpointId: 1, headers: 1, secret: 1, secrets: 1, '=': "body body now toleranceSeconds" }]
+export const ofAnswerChallenge: KnownArguments = [{ endpointId: 1, headers: 1, secret: 1, secrets: 1, '=': "body body now payload status toleranceSeconds url" }]
 
-const parseWebhookTakes0: Fields = { body: 1, endpointId: 1, headers: 1, now: 1, secret: 1, secrets: 1, toleranceSeconds: 1 }
+const parseWebhookTakes0: Fields = { body: 1, endpointId: 1, headers: 1, now: 1, secret: 1, secrets: 1, toleranceSeconds: 1, '=': "body payload status url" }
 export const ofParseWebhook: KnownArguments = [parseWebhookTakes0]
 
 export const ofVerifyWebhook: KnownArguments = [parseWebhookTakes0]
@@ -86,8 +85,6 @@ const storeTakesStreamRead: KnownArguments = [{ after: 1, limit: 1, tenant: 1, t
 const storeTakesStreamSearch: KnownArguments = [{ before: 1, key: 1, limit: 1, search: 1, tenant: 1, types: 1 }]
 const storeTakesStreamTrim: KnownArguments = [1, { tx: 1, tenant: "trim deletes the events of all tenants" }]
 const storeTakesStreamErase: KnownArguments = [1, { budgetMs: 1, signal: 1, tenant: "erase deletes these events, whoever they belong to" }]
-const storeTakesStreamConfigure0: Fields = { ageMs: 1, count: 1, keepUnread: 1 }
-const storeTakesStreamConfigure: KnownArguments = [storeTakesStreamConfigure0, storeTakesStreamConsumerOffset0]
 const storeTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesStreamConsumerOffset0]
 const storeTakesWebhooksCreate0Auth: Fields = { audience: 1, clientAuth: 1, clientId: 1, clientSecret: 1, password: 1, scope: 1, tokenUrl: 1, type: 1, username: 1 }
 const storeTakesWebhooksCreate1: Fields = { tx: 1, idempotencyKey: "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`" }
@@ -133,7 +130,7 @@ export const ofStore: KnownCalls = {
     trim: storeTakesStreamTrim,
     erase: storeTakesStreamErase,
     info: storeTakesStreamConsumerOffset,
-    configure: storeTakesStreamConfigure,
+    configure: storeTakesStreamConsumerSeek,
     openToAgents: storeTakesStreamConsumerSeek,
   },
   streams: [{ cursor: 1, limit: 1, prefix: 1 }],
@@ -252,13 +249,13 @@ export const ofStore: KnownCalls = {
 const appTakesJobItself1CancelOn: Fields = { origin: 1, stream: 1, types: 1 }
 export const ofApp: KnownCalls = {
   stream: {
-    '()': [1, { events: 1, formats: 1, retention: storeTakesStreamConfigure0 }, 1],
+    '()': [1, { events: 1, formats: 1, retention: { ageMs: 1, count: 1, keepUnread: 1 } }, 1],
   },
   job: {
     '()': [1, { atMostOnce: 1, backoff: storeTakesQueueSend0Backoff, cancelKey: 1, cancelOn: appTakesJobItself1CancelOn, catchUp: 1, concurrency: 1, cron: 1, finishWithinMs: 1, input: 1, keyConcurrency: 1, keyOrder: 1, keyRateLimit: storeTakesQueueConfigure0KeyRateLimit, leaseMs: 1, limit: { name: 1, options: 1 }, localConcurrency: 1, maxAttempts: 1, on: appTakesJobItself1CancelOn, onEnd: 1, onFailure: 1, output: 1, overlap: 1, priority: 1, progress: 1, rateLimit: storeTakesQueueConfigure0KeyRateLimit, replaces: 1, retainFinishedMs: 1, runOptions: 1, signals: 1, startWithinMs: 1, subrequests: 1, timeZone: 1, timeoutMs: 1 }, 1, 1],
   },
   consumer: {
-    '()': [1, { backoff: storeTakesQueueSend0Backoff, batchSize: 1, db: 1, maxAttempts: 1, on: appTakesJobItself1CancelOn, reset: 1, timeoutMs: 1 }, 1],
+    '()': [1, { backoff: storeTakesQueueSend0Backoff, batchSize: 1, db: 1, maxAttempts: 1, on: appTakesJobItself1CancelOn, reset: 1, sendsInReplay: 1, timeoutMs: 1 }, 1],
   },
   limit: {
     '()': [1, { concurrency: 1, keyConcurrency: 1, keyRateLimit: storeTakesQueueConfigure0KeyRateLimit, rateLimit: storeTakesQueueConfigure0KeyRateLimit }],
@@ -295,7 +292,7 @@ export const ofAppStream: KnownCalls = {
   trim: storeTakesStreamTrim,
   erase: storeTakesStreamErase,
   info: storeTakesStreamConsumerOffset,
-  configure: storeTakesStreamConfigure,
+  configure: storeTakesStreamConsumerSeek,
   openToAgents: storeTakesStreamConsumerSeek,
 }
 
@@ -359,10 +356,10 @@ const clientTakesStreamHead: KnownArguments = [storeTakesWebhooksChallenge1]
 const clientTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesWebhooksChallenge1]
 const clientTakesWebhooksCreate: KnownArguments = [1, clientTakesStreamPublish1]
 const clientTakesWebhooksHistory1: Fields = { cursor: 1, limit: 1, signal: 1 }
-const clientTakesWebhooksEventDeliveries2: Fields = { cursor: 1, limit: 1, signal: 1, tenant: 1 }
 const clientTakesSourcesList: KnownArguments = [clientTakesWebhooksHistory1]
 const clientTakesJobRetryFailures: KnownArguments = [{ pattern: 1, state: 1, '=': "pattern at count error runId" }, { onProgress: 1, signal: 1 }]
 const clientTakesJobGet: KnownArguments = [jobTakesOutputItself0, { signal: 1, tenant: 1 }]
+const clientTakesJobSteps: KnownArguments = [jobTakesOutputItself0, 1]
 const clientTakesJobOutputItself: KnownArguments = [jobTakesOutputItself0, { after: 1, signal: 1, tenant: 1 }]
 const clientTakesQueueAck: KnownArguments = [storeTakesQueueAck0, storeTakesWebhooksChallenge1]
 export const ofClient: KnownCalls = {
@@ -394,7 +391,7 @@ export const ofClient: KnownCalls = {
       delete: clientTakesStreamHead,
     },
   },
-  streams: [{ cursor: 1, limit: 1, prefix: 1, signal: 1 }],
+  streams: storeTakesStreamConsumerItself,
   eventTypes: {
     list: storeTakesWebhooksChallenge,
     check: storeTakesWebhooksChallenge,
@@ -404,7 +401,7 @@ export const ofClient: KnownCalls = {
   webhooks: {
     create: clientTakesWebhooksCreate,
     import: [1, 1, { dryRun: 1, signal: 1, tenant: "give it to each endpoint" }],
-    list: [{ agents: 1, cursor: 1, failing: 1, limit: 1, problem: 1, signal: 1, stream: 1, tenant: 1 }],
+    list: storeTakesStreamConsumerItself,
     get: [1, { countTo: 1, signal: 1 }],
     update: clientTakesEventTypesRemove,
     delete: storeTakesWebhooksChallenge,
@@ -423,10 +420,10 @@ export const ofClient: KnownCalls = {
     retryAll: storeTakesWebhooksChallenge,
     failure: storeTakesWebhooksChallenge,
     history: [1, clientTakesWebhooksHistory1],
-    deliveries: [1, { cursor: 1, key: 1, limit: 1, messageId: 1, search: 1, signal: 1, since: 1, state: 1, types: 1, until: 1 }],
+    deliveries: storeTakesWebhooksDelivery,
     delivery: clientTakesEventTypesRemove,
-    eventDeliveries: [1, 1, clientTakesWebhooksEventDeliveries2],
-    attempts: [1, { cursor: 1, limit: 1, offset: 1, outcome: 1, signal: 1, since: 1, until: 1 }],
+    eventDeliveries: [1, 1, 1],
+    attempts: storeTakesWebhooksDelivery,
   },
   sources: {
     put: clientTakesEventTypesRemove,
@@ -451,23 +448,23 @@ export const ofClient: KnownCalls = {
     cancelFailures: clientTakesJobRetryFailures,
     start: clientTakesWebhooksCreate,
     get: clientTakesJobGet,
-    list: [{ after: 1, contains: 1, key: 1, limit: 1, signal: 1, state: 1, tenant: 1 }],
-    steps: [jobTakesOutputItself0, { fromStep: 1, name: 1, signal: 1, tenant: 1 }],
+    list: storeTakesStreamConsumerItself,
+    steps: clientTakesJobSteps,
     output: {
       '()': clientTakesJobOutputItself,
     },
     readOutput: clientTakesJobOutputItself,
-    children: [jobTakesOutputItself0, 1, clientTakesWebhooksEventDeliveries2],
-    logs: [jobTakesOutputItself0, { after: 1, limit: 1, signal: 1, tenant: 1 }],
+    children: [jobTakesOutputItself0, 1, 1],
+    logs: clientTakesJobSteps,
     attempts: clientTakesJobGet,
     signal: [jobTakesOutputItself0, 1, 1, { idempotencyKey: 1, signal: 1, tenant: 1 }],
-    cancel: [jobTakesOutputItself0, { calledRuns: 1, signal: 1, tenant: 1 }],
+    cancel: clientTakesJobSteps,
     cancelAll: [1, { calledRuns: 1, idempotencyKey: 1, signal: 1 }],
-    retry: [jobTakesOutputItself0, { fromStep: 1, idempotencyKey: 1, signal: 1, tenant: 1 }],
-    token: [jobTakesOutputItself0, { expiresInSeconds: 1, idempotencyKey: 1, showError: 1, signal: 1, tenant: 1 }],
+    retry: clientTakesJobSteps,
+    token: clientTakesJobSteps,
   },
   jobs: clientTakesSourcesList,
-  runs: [{ contains: 1, cursor: 1, job: 1, key: 1, limit: 1, offset: 1, signal: 1, state: 1, stream: 1, tenant: 1 }],
+  runs: storeTakesStreamConsumerItself,
   queue: {
     '()': storeTakesStreamConsumerItself,
     send: clientTakesWebhooksCreate,
@@ -486,10 +483,10 @@ export const ofClient: KnownCalls = {
     cancel: storeTakesWebhooksChallenge,
     configure: clientTakesWebhooksCreate,
     deadLetters: clientTakesSourcesList,
-    redrive: [{ after: 1, ids: 1, limit: 1, signal: 1 }],
+    redrive: storeTakesStreamConsumerItself,
     purge: [{ ids: 1, signal: 1 }],
   },
-  queues: [{ cursor: 1, limit: 1, plain: 1, signal: 1 }],
+  queues: storeTakesStreamConsumerItself,
   topic: {
     '()': storeTakesStreamConsumerItself,
     publish: clientTakesWebhooksCreate,
@@ -517,7 +514,7 @@ export const ofClient: KnownCalls = {
   },
   keys: {
     create: clientTakesWebhooksCreate,
-    list: [clientTakesWebhooksEventDeliveries2],
+    list: storeTakesStreamConsumerItself,
     update: clientTakesEventTypesRemove,
     revoke: storeTakesWebhooksChallenge,
   },

@@ -32,7 +32,7 @@ export async function publishMatching(
   { events, options, log }: { events: readonly NewEvent[]; options: PublishOptions; log: Log | null },
   publish: (version: string | null) => Promise<Published | null>,
 ): Promise<Published> {
-  if (checked in options) return (await publish(null))!
+  if (checked in Object(options)) return (await publish(null))!
   // a batch over HTTP gets no answer before it commits; everywhere else, types from the same transaction count
   const on = options.tx && isHttpBatch(options.tx) ? db : executorFor(db, options)
   for (let catalogue = knownCatalogue(db, stream); ;) {

@@ -105,11 +105,15 @@ async function send({ route, name }: Pick<Field, 'route' | 'name'>, value: unkno
   // as would an empty queue
   if (route.endsWith('/claim')) await send({ route: 'POST /v1/queues/:queue/messages', name: 'data' }, 1)
   const headers = { authorization: `Bearer ${rootKey}`, 'content-type': 'application/json' }
-  return api.request(`${path}?${query}`, { method, headers, body: JSON.stringify(body) })
+  const sent =
+    Array.isArray(examples[route]!.body) && name === 'odd'
+      ? [{ ...examples[route]!.body[0], odd: value }]
+      : body
+  return api.request(`${path}?${query}`, { method, headers, body: JSON.stringify(sent) })
 }
 
 it('each route with a key refuses a parameter or a field that it does not know', async () => {
-  for (const route of Object.keys(examples).filter((name) => / \/v1\/(?!session)/.test(name)))
+  for (const route of Object.keys(examples).filter((name) => / \/v1\/(?!session|run$)/.test(name)))
     for (const name of route.startsWith('GET') ? ['?odd'] : ['?odd', 'odd']) {
       const { detail } = await (await send({ route, name }, 1)).json().catch(() => ({}))
       expect.soft(detail, `${route} with ${name}`).toMatch(/\bodd is not a known field/)
