@@ -13,7 +13,7 @@ let store: ReturnType<typeof createMillrace>
 beforeAll(async () => {
   server = await startApiServer()
   client = createClient({ url: server.url, key: server.rootKey })
-  store = createMillrace({ db: server.db, ports: { ...createSystemPorts(), log } })
+  store = createMillrace({ db: server.db, ports: createSystemPorts(silentLog) })
 })
 afterAll(() => server.close())
 
