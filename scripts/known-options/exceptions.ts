@@ -6,13 +6,15 @@ import type { Results } from './subjects.ts'
 export const unchecked = new RegExp(
   [
     // objects of the user's, or handles and results that we have made
-    /\)\.(tx|db|ports|settings|millrace|jobs|stream|files|deployment|gateway|limit\.options)$/,
+    /\)\.(tx|db|ports|settings|millrace|jobs|stream|files|deployment|gateway)$/,
     /^(applyOutput|assertMigrated|workRoutes|openSealer|targetPolicyOf|MillraceError)\b/,
     /^(createEdge|openDatabase|startHttp)\(0\)|^(migrateDatabase|step\.transaction)\(1\)/,
     // their keys are event types
     /^(slack|discord)\(/,
     // these have checks that say more: for each endpoint of an import, a filter's operators and a retention
     /webhooks\.import\(1\)|\.filter$|[sS]tream\.configure\(0\)/,
+    // these are first told from a stream or a name, which get advice
+    /^app\.(job|consumer)\(1\)\.(on|cancelOn|limit)$/,
     // callbacks, which get the arguments of a platform or a test runner
     /^(store|tested)\.(close|deliver)$|^app\.fetch$/,
     // also callbacks: see `assertCallbackOptions`
@@ -32,15 +34,7 @@ export const checkedByServer = new Set(
     ...['queue.send(0)', 'queue.sendMany(0)', 'queue.update(1)', 'queue.configure(0)', 'topic.publish(0)'],
     ...['job.start(0)', 'job.cancelAll(0)', 'session.begin(0)', 'createToken(0)', 'createPortalLink(0)'],
     // and these into its query
-    ...[
-      'runs(0)',
-      'streams(0)',
-      'queues(0)',
-      'keys.list(0)',
-      'job.list(0)',
-      'job.children(2)',
-      'queue.redrive(0)',
-    ],
+    ...['runs(0)', 'streams(0)', 'queues(0)', 'keys.list(0)', 'job.children(2)', 'queue.redrive(0)'],
     ...['list(0)', 'deliveries(1)', 'attempts(1)', 'eventDeliveries(2)'].map((call) => `webhooks.${call}`),
     ...['steps', 'logs', 'cancel', 'retry', 'token'].map((call) => `job.${call}(1)`),
   ].map((path) => `client.${path}`),

@@ -105,13 +105,13 @@ describe('J11: start({ jobs })', () => {
     await expectLists(app)
   })
 
-  it('still works as a callback, and warns of a choice that it ignores', async () => {
+  it('still works as a callback, and refuses a choice in another form', async () => {
     const { app, warn, mail } = processOf('one', ['mail', 'video'])
     await Promise.resolve('ready').then(app.start)
     await Promise.all([app].map(startWithServer))
     expect([app.start.length, warn.mock.calls]).toEqual([0, []])
-    for (const given of [[mail], mail, { job: [mail] }]) await app.start(given as never)
-    expect(warn).toHaveBeenCalledTimes(3)
+    for (const given of [[mail], mail, { job: [mail] }])
+      await expect(app.start(given as never)).rejects.toThrow(/jobs/)
     await expectLists(app, ['mail', 'video'])
   })
 

@@ -7,7 +7,7 @@ import type { App } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
 import type { Fields, KnownArguments, KnownCalls } from '../../src/base/errors/unknown-options.ts'
 import { createClient } from '../../src/client/client.ts'
-import { createMillrace } from '../../src/millrace.ts'
+import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createStep } from '../../src/work/steps/step-plans.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
@@ -52,14 +52,14 @@ async function expectRefusals(
 }
 
 /** Tries each call of a handle, also with options in an argument beyond its last. */
-async function tryCalls(path: string, handle: object, calls: KnownCalls): Promise<void> {
+async function expectAllRefuse(path: string, handle: object, calls: KnownCalls): Promise<void> {
   for (const [name, own] of Object.entries(calls)) {
     if (name === '()') continue
     const member = (handle as Record<string, Call>)[name]!
     const takes = (Array.isArray(own) ? own : (own as KnownCalls)['()']) as KnownArguments | undefined
     if (takes !== undefined) await expectRefusals(`${path}.${name}`, member, [...takes, {}], 'a')
     if (!Array.isArray(own) && Object.keys(own).some((key) => key !== '()'))
-      await tryCalls(`${path}.${name}`, takes ? (member('a') as object) : member, own as KnownCalls)
+      await expectAllRefuse(`${path}.${name}`, takes ? (member('a') as object) : member, own as KnownCalls)
   }
 }
 
@@ -89,20 +89,23 @@ describe('an unknown option is refused, at any depth', () => {
     client: () => createClient({ url: server.url, fetch: () => Promise.reject(new Error('sent')) }),
   }
   it.each(Object.entries(known.handles))('by the calls of %s', async (name, calls) => {
-    await tryCalls(name, await handles[name]!(appWith({})), calls)
+    await expectAllRefuse(name, await handles[name]!(appWith({})), calls)
   })
 
   it('by the calls of the library', async () => {
     const store = createMillrace({ db: createNodePostgresDb({ url: server.databaseUrl }) })
     await store.close()
-    await tryCalls('store', store, known.handles.store!)
+    await expectAllRefuse('store', store, known.handles.store!)
   })
 
   it.each([...checkedByServer, 'client.stream.configure(0)'])('by the server, for %s', async (path) => {
     const [, names, position] = /^client\.(.*)\((\d)\)$/.exec(path)!
     const call = names!
       .split('.')
-      .reduce<any>((at, name) => (typeof at === 'function' ? at('a') : at)[name], clientOf())
+      .reduce<unknown>(
+        (at, name) => Object(typeof at === 'function' ? at('a') : at)[name],
+        clientOf(),
+      ) as Call
     const body = /send|publish|schedules|start/.test(path) ? { data: 1, odd: 1 } : odd
     const before = Array.from({ length: Number(position) }, () =>
       /queue|job/.test(path) ? 1 : path.includes('webhooks.update') ? webhookId : 'a',
@@ -110,6 +113,20 @@ describe('an unknown option is refused, at any depth', () => {
     await expect(call(...before, /Many|topic/.test(path) ? [body] : body)).rejects.toThrow(
       /\bodd is not a known/,
     )
+  })
+
+  it("by a subscription's `save`, which can't join a transaction", async () => {
+    const subscription = createMillrace({ db: server.db }).stream('quiet').consumer('a').subscribe()
+    await expect((subscription.save as Call)({ tx: {} })).rejects.toThrow('tx has no effect here')
+    await subscription.close()
+  })
+
+  it('in a selection of events', () => {
+    const app = appWith({})
+    const on: never = { stream: 'orders', type: 'order.placed' } as never
+    for (const options of [{ on }, { cancelOn: on }])
+      expect(() => app.job('a', options, () => {})).toThrow('did you mean `types`?')
+    expect(() => app.consumer('a', { on }, () => {})).toThrow('on.type is not a known field')
   })
 
   it('by `start` and `close`, which also serve as callbacks', async () => {
@@ -132,7 +149,7 @@ function clientOf(): ReturnType<typeof createClient> {
 }
 
 describe('the refusal says what to write instead', () => {
-  it.each<[string, (store: any) => unknown]>([
+  it.each<[string, (store: Millrace) => unknown]>([
     [
       'dryRun has no effect here: pass it in the argument before',
       (s) => s.webhooks.seek('wh_1', { offset: 0 }, { dryRun: true }),
@@ -156,7 +173,7 @@ describe('the refusal says what to write instead', () => {
     ['trim deletes the events of all tenants', (s) => s.stream('a').trim(1, { tenant: 'acme' })],
   ])('%s', async (words, call) => {
     await expect(call(createMillrace({ db: server.db }))).rejects.toThrow(words)
-    if (!words.startsWith('backoff')) await expect(call(clientOf())).rejects.toThrow(words)
+    if (!words.startsWith('backoff')) await expect(call(clientOf() as never)).rejects.toThrow(words)
   })
 })
 

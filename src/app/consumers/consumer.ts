@@ -2,7 +2,7 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { ofConsumer } from '../../base/errors/known-options.ts'
-import { refuseUnknown } from '../../base/errors/unknown-options.ts'
+import { assertFields, refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { checksum } from '../../base/json/checksum.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertSharedName, maxNameLength } from '../../base/names/names.ts'
@@ -22,6 +22,7 @@ import type { DeclaredJob } from '../lifecycle/declared.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 import type { Consumer, ConsumerOptions } from './consumer-types.ts'
 import { createReached } from './reached.ts'
+import { selectionFields } from '../streams/app-stream.ts'
 
 type Options = ConsumerOptions<unknown, TransactionSource | undefined>
 
@@ -103,6 +104,7 @@ function assertOptions(options: Options): void {
   const { on, db, reset, batchSize, timeoutMs, maxAttempts, backoff } = options
   if (typeof on?.stream !== 'string')
     throw invalidInput('on', "must come from one stream: `orders.on('order.placed', 'order.paid')`")
+  assertFields(on, selectionFields, 'on.')
   if (db !== undefined) assertTransactionSource(db)
   if (reset !== undefined && typeof reset !== 'function') throw invalidInput('reset', 'must be a function')
   if (typeof (options.sendsInReplay ?? false) !== 'boolean')

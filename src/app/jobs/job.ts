@@ -1,4 +1,5 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { assertFields } from '../../base/errors/unknown-options.ts'
 import { checkJob } from '../../work/jobs/declarations.ts'
 import { assertMayReplace } from '../../work/jobs/replaces.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -12,6 +13,7 @@ import { assertSignals } from './job-signals.ts'
 import type { Job, JobOptions } from './job-types.ts'
 import { createJobWarnings } from './job-warnings.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
+import { selectionFields } from '../streams/app-stream.ts'
 
 /**
  * Declares a job, and returns its handle. Reads no setting.
@@ -87,7 +89,9 @@ function assertOptions(options: JobOptions): void {
   if (options.atMostOnce !== undefined && typeof options.atMostOnce !== 'boolean')
     throw invalidInput('atMostOnce', 'must be true or false')
   if (options.atMostOnce) assertOneAttempt(options.maxAttempts)
-  for (const [field, given] of Object.entries({ on, cancelOn }))
+  for (const [field, given] of Object.entries({ on, cancelOn })) {
     if ([given].flat().some((selection) => typeof selection?.stream !== 'string'))
       throw invalidInput(field, "must come from a stream: `orders.on('order.placed')`")
+    assertFields(given, selectionFields, `${field}.`)
+  }
 }

@@ -93,6 +93,8 @@ function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
   }
 }
 
+export const selectionFields = { stream: 1, types: 1, origin: 1 } as const
+
 export function selectionOf(declared: DeclaredStream, types: readonly string[]): EventSelection<never> {
   const { name: stream, origin, types: known } = declared
   withKnownTypes(declared, { types })

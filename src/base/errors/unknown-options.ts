@@ -120,7 +120,7 @@ function namesOf(fields: Fields): string[] {
 function adviceFor(name: string, names: readonly string[]): string {
   const unknown = 'is not a known field'
   if (name === 'tenant')
-    return 'has no effect here: unless another argument takes it, the call reaches every tenant, so check the `tenant` of what you read'
+    return `${unknown}: unless another argument takes it, the call reaches every tenant, so check the \`tenant\` of what you read`
   if (name === 'tx') return 'has no effect here: pass `{ tx }` last, to a call that can join a transaction'
   if (names.includes('tenant') && meansTenant(name))
     return `${unknown}: use \`tenant\`, or the call covers all tenants`

@@ -2,6 +2,7 @@ import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { tenantField, assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
+import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -113,7 +114,9 @@ export function subscribe<Event>(
   const state = begin(parts, id.stream, options, isAtSaved ? trackOffset(parts.db, id, saves) : undefined)
   const subscription = Object.assign(iterate(state, decode), {
     after: 0,
-    async save() {
+    async save(...given: unknown[]) {
+      // with `{ tx }`, it would still commit by itself
+      assertArguments([], given)
       if (state.position === null) {
         parts.assertOpen?.()
         return null

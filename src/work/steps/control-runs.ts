@@ -75,6 +75,7 @@ export async function cancelAllRuns(
   assertReadableName('job', job)
   assertSelection(selection)
   const on = executorFor(db, options)
+  assertFields(options, { tx: 1, calledRuns: 1 })
   const { key = null, tenant = null } = selection
   // No run has the id 0. Without it, a single failed run would look like one that is cancelled by its id, with its children.
   const ids = sql`array(select ${qualified(on, 'selected_runs')}(q.id, ${key}::text, ${tenant}::text)
