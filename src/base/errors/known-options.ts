@@ -246,16 +246,15 @@ export const ofStore: KnownCalls = {
   batch: storeTakesStreamConsumerItself,
 }
 
-const appTakesJobItself1CancelOn: Fields = { origin: 1, stream: 1, types: 1 }
 export const ofApp: KnownCalls = {
   stream: {
     '()': [1, { events: 1, formats: 1, retention: { ageMs: 1, count: 1, keepUnread: 1 } }, 1],
   },
   job: {
-    '()': [1, { atMostOnce: 1, backoff: storeTakesQueueSend0Backoff, cancelKey: 1, cancelOn: appTakesJobItself1CancelOn, catchUp: 1, concurrency: 1, cron: 1, finishWithinMs: 1, input: 1, keyConcurrency: 1, keyOrder: 1, keyRateLimit: storeTakesQueueConfigure0KeyRateLimit, leaseMs: 1, limit: { name: 1, options: 1 }, localConcurrency: 1, maxAttempts: 1, on: appTakesJobItself1CancelOn, onEnd: 1, onFailure: 1, output: 1, overlap: 1, priority: 1, progress: 1, rateLimit: storeTakesQueueConfigure0KeyRateLimit, replaces: 1, retainFinishedMs: 1, runOptions: 1, signals: 1, startWithinMs: 1, subrequests: 1, timeZone: 1, timeoutMs: 1 }, 1, 1],
+    '()': [1, { atMostOnce: 1, backoff: storeTakesQueueSend0Backoff, cancelKey: 1, cancelOn: 1, catchUp: 1, concurrency: 1, cron: 1, finishWithinMs: 1, input: 1, keyConcurrency: 1, keyOrder: 1, keyRateLimit: storeTakesQueueConfigure0KeyRateLimit, leaseMs: 1, limit: 1, localConcurrency: 1, maxAttempts: 1, on: 1, onEnd: 1, onFailure: 1, output: 1, overlap: 1, priority: 1, progress: 1, rateLimit: storeTakesQueueConfigure0KeyRateLimit, replaces: 1, retainFinishedMs: 1, runOptions: 1, signals: 1, startWithinMs: 1, subrequests: 1, timeZone: 1, timeoutMs: 1 }, 1, 1],
   },
   consumer: {
-    '()': [1, { backoff: storeTakesQueueSend0Backoff, batchSize: 1, db: 1, maxAttempts: 1, on: appTakesJobItself1CancelOn, reset: 1, sendsInReplay: 1, timeoutMs: 1 }, 1],
+    '()': [1, { backoff: storeTakesQueueSend0Backoff, batchSize: 1, db: 1, maxAttempts: 1, on: 1, reset: 1, sendsInReplay: 1, timeoutMs: 1 }, 1],
   },
   limit: {
     '()': [1, { concurrency: 1, keyConcurrency: 1, keyRateLimit: storeTakesQueueConfigure0KeyRateLimit, rateLimit: storeTakesQueueConfigure0KeyRateLimit }],
@@ -448,7 +447,7 @@ export const ofClient: KnownCalls = {
     cancelFailures: clientTakesJobRetryFailures,
     start: clientTakesWebhooksCreate,
     get: clientTakesJobGet,
-    list: storeTakesStreamConsumerItself,
+    list: [{ after: 1, contains: 1, key: 1, limit: 1, signal: 1, state: 1, tenant: 1 }],
     steps: clientTakesJobSteps,
     output: {
       '()': clientTakesJobOutputItself,
