@@ -5,6 +5,7 @@ import { shortPage } from '../../../base/api/page-sizes.ts'
 import { runStates, type RunQuery, type RunState } from '../../../base/api/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
+import { assertFields } from '../../../base/errors/unknown-options.ts'
 import { isObject } from '../../../base/json/is-object.ts'
 import { assertLabel, assertTenant } from '../../../base/names/labels.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
@@ -65,6 +66,7 @@ async function findPage(on: Executor, job: string, query: RunQuery, limit: numbe
 
 function assertQuery(query: RunQuery): void {
   if (!isObject(query as unknown)) throw invalidInput('filter', 'must be an object')
+  assertFields(query, { key: 1, tenant: 1, state: 1, contains: 1, limit: 1, after: 1 })
   const { key, tenant, state, limit = shortPage.default } = query
   if (key !== undefined) assertLabel(key, 'key', 1024)
   if (tenant !== undefined) assertTenant(tenant)
