@@ -4,6 +4,10 @@
 // counted the second time, when Postgres has marked the dead index entries. In the second case, one session deletes 50,000 events of
 // 2 KB, of 1,000 customers whose webhooks have read them. It calls `expire_events` as the clean-up does, and counts that session's
 // CPU time. So it leaves out round trips, waits for the disk, and the later vacuum. `--before` measures that checkout, too.
+//
+// The last cases have 50,000 customers, of whom 5% are paused or failing, and a stream that keeps no events but unread ones. The first
+// clean-up finds an event of each customer. Nine more each find new events of random customers. They count `expire_events`, which is
+// the only part of a clean-up that holds change.
 import type pg from 'pg'
 import type { Contestant, OpenPart, Part, Sample } from '../harness/case.ts'
 import { cpuMsOf } from '../harness/cpu-time.ts'
@@ -76,6 +80,64 @@ async function deletion(client: pg.PoolClient, events: number): Promise<Sample> 
   return { cpu }
 }
 
+const customers = 50_000
+
+/** Publishes for `events` customers. The healthy ones get theirs, and the failing ones keep a retry. */
+async function publishAndDeliver(
+  client: pg.PoolClient,
+  id: number,
+  run: number,
+  events: number,
+): Promise<void> {
+  await client.query(
+    `with published as (
+        insert into millrace.events (stream_id, "offset", type, tenant, data, published_at)
+          select $1, nextval('millrace.event_offset'), 'bench.event', 'customer-' || (n::bigint + $2::integer * $3::integer) * 7919 % ${customers}, '{}', now()
+          from generate_series(1, $3::integer) n returning tenant, "offset"
+      ), tried as (
+        update millrace.webhooks w set "offset" = p."offset" from published p
+          where w.stream_id = $1 and w.tenant = p.tenant and w.state = 'active' returning w.id, w."offset", w.description
+      )
+      insert into millrace.deliveries (webhook_id, "offset", unit, state, attempts, due_at)
+        select t.id, t."offset", t."offset"::text, 'retrying', 1, now() + interval '1 hour' from tried t where t.description = 'failing'`,
+    [id, run, events],
+  )
+}
+
+async function buffersOfCleanUp(client: pg.PoolClient, stream: string): Promise<number> {
+  let buffers = 0
+  for (let after = '0'; after !== '';) {
+    // a plan has no result, so a setting takes it
+    const { rows } = await client.query(`explain (analyze, buffers, format json)
+      select set_config('bench.next', coalesce(o_next::text, ''), false)
+      from millrace.expire_events('${stream}', ${after}, millrace.last_offset(), 1000)`)
+    const { Plan: plan } = rows[0]['QUERY PLAN'][0]
+    buffers += plan['Shared Hit Blocks'] + plan['Shared Read Blocks']
+    after = (await client.query(`select current_setting('bench.next') as next`)).rows[0].next
+  }
+  return buffers
+}
+
+async function cleanUps(client: pg.PoolClient, events: number): Promise<Sample> {
+  const { name, id, after } = await seed(client, 0, 2)
+  await client.query('truncate millrace.webhooks, millrace.reader_states, millrace.held_ranges cascade')
+  await client.query('update millrace.streams set retain_count = 0 where id = $1', [id])
+  await client.query(
+    `insert into millrace.webhooks (id, stream_id, tenant, url, "offset", ordering, format, signature, state, description, max_attempts, timeout_ms)
+       select 'wh_' || gen_random_uuid(), $1, 'customer-' || n, 'http://127.0.0.1:9', $2, 'key', 'standard', 'v1',
+         case when n % 40 = 0 then 'paused' else 'active' end, case when n % 40 = 20 then 'failing' end, 8, 15000
+       from generate_series(0, ${customers - 1}) n`,
+    [id, after],
+  )
+  const runs: number[] = []
+  for (let run = 0; run < 10; run++) {
+    await publishAndDeliver(client, id, run, run === 0 ? customers : events)
+    if (run < 2) await client.query('vacuum (analyze)')
+    runs.push(await buffersOfCleanUp(client, name))
+  }
+  return { first: runs[0]!, tenth: runs[9]! }
+}
+
 export const retention: Part = {
   name: 'retention',
   keepsEarlierBuild: true,
@@ -87,7 +149,9 @@ export const retention: Part = {
         name,
         async measure() {
           const client = await sites[index]!.pool.connect()
-          return measure(client, options.quick ? 5_000 : events).finally(() => client.release())
+          return measure(client, options.quick ? Math.min(5_000, events) : events).finally(() =>
+            client.release(),
+          )
         },
       }))
     return {
@@ -106,6 +170,13 @@ export const retention: Part = {
           units: { cpu: 'CPU µs/event' },
           contestants: contestants(deletion, 50_000),
         },
+        ...[100, 1_000].map((events) => ({
+          id: `retention-holds-${events}`,
+          title: `clean-ups of ${events} events, with 5% of 50,000 customers paused or failing`,
+          units: { first: 'buffers', tenth: 'buffers' },
+          once: true,
+          contestants: contestants(cleanUps, events),
+        })),
       ],
       close: async () => void (await Promise.all(sites.map((site) => site.close()))),
     }

@@ -8,7 +8,14 @@ import type { PlatformOptions } from '../../runtime/edge/support/driven-platform
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
-import { unreadBy, type Model, type ModelEvent, type ModelReader, type Release } from './support/model.ts'
+import {
+  slowMs,
+  unreadBy,
+  type Model,
+  type ModelEvent,
+  type ModelReader,
+  type Release,
+} from './support/model.ts'
 import { addConsumer, addWebhook, configure, minuteMs, operations } from './support/operations.ts'
 
 const start = usePlatform()
@@ -43,11 +50,13 @@ async function openModel(options: PlatformOptions, seed: string): Promise<Model>
       readers: [],
       trimmed: 0,
       failures: new Map(),
+      slow: new Set(),
     },
-    retention: { ageMs: null, count: null, keepUnread: false, since: 0 },
+    retention: { ageMs: null, count: null, keepUnread: null, since: 0 },
   }
   platform.endpoints.answer = ({ to, data }) => ({
     status: data % 3 === 0 ? (model.failures.get(to) ?? 200) : 200,
+    ...(model.slow.has(to) && { afterMs: slowMs }),
   })
   runs.length = 0
   if (options.app !== undefined)
@@ -72,7 +81,8 @@ async function openModel(options: PlatformOptions, seed: string): Promise<Model>
 
 /** Lets the work end, and a clean-up run after that. */
 async function settle({ platform }: Model): Promise<void> {
-  await platform.advance(5_000)
+  do await platform.advance(5_000)
+  while (platform.endpoints.arrivals.some(({ ended }) => ended > platform.now - 2_000))
   await platform.store.stream('other').publish({ type: 'tick', data: null })
   await platform.advance(2 * minuteMs + 7_000)
 }
@@ -87,7 +97,10 @@ async function expectDeletions(model: Model, before: Map<ModelReader, ModelEvent
     const lost = unreadBy(reader, gone)
     reader.missed.least += lost.length
     reader.missed.most += gone.filter((event) => before.get(reader)!.includes(event)).length
-    if (model.retention.keepUnread || reader.kind === 'job')
+    const wasDisabled = reader.isDisabled
+    reader.isDisabled =
+      reader.kind === 'webhook' && (await model.platform.store.webhooks.get(reader.name)).state === 'disabled'
+    if (reader.kind === 'job' || (model.retention.keepUnread ?? !(wasDisabled || reader.isDisabled)))
       expect(
         lost.filter(({ offset }) => offset > model.trimmed),
         'deleted though unread',

@@ -5,6 +5,7 @@ import { openInstallation, type Installation } from './support/installation.ts'
 import { daysOf, isConfiguration, kinds } from './support/manual.ts'
 import { settings } from './support/shop.ts'
 import { erasuresOf, leak, liveWeek, periodWeeks, setUp, type Leak } from './support/traffic.ts'
+import { eventsEach, troubledCustomers } from './support/troubled.ts'
 
 const weeks = 52
 const quietWeeks = 13
@@ -40,6 +41,7 @@ const ownState: Record<string, string> = {
 }
 
 let installation: Installation
+let troubled: ReturnType<typeof troubledCustomers>
 /** For each week, after its clean-up. */
 const history: Content[][] = []
 /** For each erased customer, the tables that had its data just before, and after. */
@@ -73,12 +75,15 @@ async function countingAnswers<Result>(of: string, erase: () => Promise<Result>)
 
 beforeAll(async () => {
   installation = await openInstallation()
+  troubled = troubledCustomers(installation)
   for (let week = 0; week <= weeks + quietWeeks; week++) {
     if (week < weeks && week % periodWeeks === 0) await installation.deploy(week / periodWeeks)
     if (week === 0) await setUp(installation)
     if (week < weeks) await liveWeek(installation, week)
     leaks.push(...(await leak(installation, week)))
+    await troubled.live(week)
     await installation.runCron()
+    await troubled.observe()
     for (const due of leaks.filter(({ erasedIn }) => erasedIn === week)) {
       due.before = await tablesWith(installation, due.marker)
       due.events = (
@@ -108,6 +113,16 @@ it('fills every table, or says why not, and no clean-up fails', async () => {
   expect((await neverFilledTables(installation)).toSorted()).toEqual(Object.keys(neverFilled).toSorted())
   const tables = history[0]!.map(({ table }) => table)
   expect(tables).toEqual(expect.arrayContaining(kinds.flatMap((kind) => kind.tables)))
+})
+
+it('U2: a slow, failing, paused or suspended webhook misses nothing, and a forgotten one only after an alert', () => {
+  const { forgotten, ...others } = troubled.fates
+  for (const [tenant, { received, alerts, goneIn }] of Object.entries(others)) {
+    expect({ received, alerts }, tenant).toEqual({ received: eventsEach, alerts: {} })
+    expect(goneIn, tenant).toBeLessThanOrEqual(8)
+  }
+  // its hold ends after 120 days, in week 18. A forgotten consumer then keeps the events until its own alert is a week old
+  expect(forgotten).toEqual({ received: 0, alerts: { holds: 17, missed: 20 }, goneIn: 20 })
 })
 
 it('O3: leaves nothing of a customer that is erased, at any age', () => {

@@ -29,7 +29,7 @@ async function rowsOf(...ids: number[]): Promise<number> {
 }
 
 describe('the history', () => {
-  it('R9: keeps runs for 7 days, and never wakes the database to remove them', async () => {
+  it('R9: keeps runs for 7 days, failed ones for 30, and never wakes the database to remove them', async () => {
     const { db, pool } = open()
     await pool.query('delete from millrace.messages; delete from millrace.dedupe_keys')
     const job = await define(({ step, message }) => step.run('a', () => message.type ?? broken()))
@@ -42,6 +42,12 @@ describe('the history', () => {
     await job.pass(0.1 * day)
     expect(await nextSweepInMs(db)).toBeNull()
     expect(await runQuery(db, sql`select ${sweepIsDue(db)} as due`)).toEqual([{ due: true }])
+    await sweepQueues(db)
+    expect(await rowsOf(ids[0]!, ids[2]!)).toBe(0)
+    await job.pass(22.9 * day)
+    await sweepQueues(db)
+    expect(await job.get(ids[1]!)).toMatchObject({ state: 'failed' })
+    await job.pass(0.1 * day)
     await sweepQueues(db)
     expect(await rowsOf(...ids)).toBe(0)
   })

@@ -163,6 +163,12 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['UPDATE', 'webhooks', 'due_at', `${settledColumns}, UPDATE (saturated)`, 'webhooks'],
     ['UPDATE', 'webhooks', 'saturated', `${settledColumns}, UPDATE (due_at)`, 'webhooks'],
   ],
+  '0103_keep_unread_by_default': [
+    ['SELECT', 'streams', 'keep_unread', 'SELECT (drops_unread)', 'streams'],
+    ['INSERT', 'streams', 'keep_unread', 'INSERT (drops_unread)', 'streams'],
+    ['UPDATE', 'streams', 'keep_unread', 'UPDATE (drops_unread)', 'streams'],
+    ['SELECT', 'reader_states', 'missed', 'SELECT (hold_reported_at)', 'reader_states'],
+  ],
 }
 
 function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {

@@ -2,6 +2,8 @@
 import type { DrivenPlatform } from '../../../runtime/edge/support/driven-platform.ts'
 import type { Random } from '../../../support/random.ts'
 
+export const slowMs = 12_000
+
 export interface ModelEvent {
   /** Its data. */
   number: number
@@ -20,6 +22,9 @@ export interface ModelReader {
   isDone(event: ModelEvent): boolean
   /** The first part of a webhook's host name. */
   endpoint?: string
+  tenant?: string | null
+  /** Whether a webhook was disabled at the last check. */
+  isDisabled?: boolean
   /** The offsets that a webhook was told to give up. */
   givenUp?: Set<number>
   /** A consumer's saved offset. */
@@ -42,11 +47,13 @@ export interface Model {
   events: ModelEvent[]
   published: number
   readers: ModelReader[]
-  retention: { ageMs: number | null; count: number | null; keepUnread: boolean; since: number }
+  retention: { ageMs: number | null; count: number | null; keepUnread: boolean | null; since: number }
   /** How far this step has trimmed. */
   trimmed: number
   /** The status with which an endpoint answers every third event. Default: 200. */
   failures: Map<string, number>
+  /** The endpoints that take {@link slowMs} to answer. */
+  slow: Set<string>
 }
 
 export function unreadBy(reader: ModelReader, events: readonly ModelEvent[]): ModelEvent[] {

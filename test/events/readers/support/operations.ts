@@ -51,7 +51,7 @@ export async function addWebhook(
   const ends = (status: number): boolean => status === 200 || (triesOnce && status === 500)
   const givenUp = new Set<number>()
   model.readers.push({
-    ...{ kind: 'webhook', name: id, endpoint, givenUp, missed: { least: 0, most: 0 } },
+    ...{ kind: 'webhook', name: id, endpoint, tenant, givenUp, missed: { least: 0, most: 0 } },
     matches: (event) =>
       event.offset > after && event.type.startsWith(prefix) && (tenant ?? event.tenant) === event.tenant,
     isDone: (event) =>
@@ -76,7 +76,10 @@ export async function addConsumer(model: Model): Promise<void> {
 export async function configure(model: Model): Promise<void> {
   const { random } = model
   const limit = random.chance(0.6) ? { ageMs: 5 * minuteMs, count: null } : { ageMs: null, count: 4 }
-  const retention = await orders(model).configure({ ...limit, keepUnread: random.chance(0.6) })
+  const retention = await orders(model).configure({
+    ...limit,
+    keepUnread: random.pick([null, null, null, true, false]),
+  })
   model.retention = { ...retention, since: model.platform.now }
 }
 
@@ -95,6 +98,14 @@ async function giveUp(model: Model, reader: ModelReader): Promise<void> {
   const { offset } = model.random.pick(waiting)
   await webhooks.giveUp(reader.name, offset)
   reader.givenUp!.add(offset)
+}
+
+/** Suspends or resumes a webhook's tenant. */
+function changeTenant(change: 'suspend' | 'resume'): Operation {
+  return withReader('webhook', ({ platform, readers }, { tenant }) => {
+    const hasPicky = readers.some((other) => other.endpoint === 'picky' && other.tenant === tenant)
+    return tenant && !hasPicky && platform.store.tenants[change](tenant)
+  })
 }
 
 /** Deploys the job under its other name, which every second time is a revert. Events arrive while no process runs. */
@@ -120,6 +131,9 @@ export const operations: Record<string, [weight: number, Operation]> = {
       failures.set(endpoint!, random.pick([500, 500, 410])),
     ),
   ],
+  suspend: [2, changeTenant('suspend')],
+  resumeTenant: [2, changeTenant('resume')],
+  slowDown: [2, withReader('webhook', ({ slow }, { endpoint }) => slow.add(endpoint!))],
   giveUp: [3, withReader('webhook', giveUp)],
   rename: [3, withReader('job', rename)],
   recover: [1, withReader('webhook', ({ failures }, { endpoint }) => failures.delete(endpoint!))],

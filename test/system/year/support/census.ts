@@ -15,11 +15,15 @@ export interface Content {
 const queueOf = (table: string, id: string, which = 'true'): string =>
   `(select q.name from millrace.${table} m join millrace.queues q on q.id = m.queue_id where m.id = ${id} and ${which})`
 const unfinished = (id: string): string => queueOf('messages', id, `m.state <> 'done'`)
+const holder = `(select min(r.name) from millrace.reader_states r join millrace.events e using (stream_id)
+  where e."offset" = t."offset" and e."offset" between r.holds_from and r.holds_through)`
 
 /** For a row `t`, in SQL: the queue, job or reader that it waits for. */
 const owners: Record<string, string> = {
-  events: `(select min(r.name) from millrace.reader_states r
-    where r.stream_id = t.stream_id and t."offset" between r.holds_from and r.holds_through)`,
+  events: holder,
+  deliveries: holder,
+  skipped_events: holder,
+  failed_events: holder,
   messages: unfinished('t.id'),
   runs: unfinished('t.id'),
   steps: unfinished('t.run_id'),

@@ -26,6 +26,8 @@ export async function openInstallation() {
     error() {},
     warn: (facts: object, text?: string) => 'task' in facts && fail(facts, text),
   }
+  /** The status of some URLs, in place of what their path says. */
+  const endpoints = new Map<string, () => number>()
   let shop = defineShop(0)
   let giveBack = async (): Promise<void> => {}
 
@@ -38,7 +40,7 @@ export async function openInstallation() {
       env: { MILLRACE_ROOT_KEY: rootKey, ...withKey },
       limits: { isTimeStopped: true },
       ports: { ...runtime.ports, log },
-      openSender: () => captureWebhooks([], respond),
+      openSender: () => captureWebhooks([], (webhook) => endpoints.get(webhook.url)?.() ?? respond(webhook)),
       dispatcher: { wake() {}, isNeeded: () => false },
       runDue: runCron,
     })
@@ -51,7 +53,7 @@ export async function openInstallation() {
   }
 
   return {
-    ...{ db, errors, deploy, runCron },
+    ...{ db, errors, endpoints, deploy, runCron },
     pass: (ms: number) => void (time.nowMs += ms),
     shop: () => shop,
     query: async <Row>(text: string, values?: unknown[]) => (await pglite.query<Row>(text, values)).rows,

@@ -61,7 +61,8 @@ export function defineShop(release: number) {
   const sync = app.job('sync', { input: note, rateLimit: 1000, keyOrder: false }, ({ data }) => data)
   app.job('audit', { on: accounts.on('accounts.inserted') }, ({ data }) => data)
   app.job('book', { on: payments.on('invoice.paid') }, ({ data }) => data)
-  const tally = app.consumer('tally', { on: orders.on(), reset() {} }, () => {})
+  // a rebuild would stop at a held event whose type is no longer declared
+  const tally = app.consumer('tally', { on: orders.on('order.cancelled'), reset() {} }, () => {})
   // one of these stays blocked until the next release removes it
   app.consumer(
     `search-${release}`,

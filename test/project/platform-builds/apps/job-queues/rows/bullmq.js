@@ -314,7 +314,8 @@ export const rows = {
       bullmq: { ageMs: days(8) },
       millrace: { ageMs: days(8), job: { retainFinishedMs: days(365) } },
     },
-    { story: kept, gives: [], millrace: { ageMs: days(8) } },
+    { story: kept, gives: ['failed'], millrace: { ageMs: days(8) } },
+    { story: kept, gives: [], millrace: { ageMs: days(31) } },
   ],
 
   'attempts: 3': {

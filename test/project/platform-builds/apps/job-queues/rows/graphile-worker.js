@@ -139,7 +139,8 @@ export const rows = {
       graphile: { ageMs: 0, gives: ['failed'] },
       millrace: { ageMs: days(6), gives: ['failed', 'succeeded'] },
     },
-    { story: kept, gives: [], millrace: { ageMs: days(8) } },
+    { story: kept, gives: ['failed'], millrace: { ageMs: days(8) } },
+    { story: kept, gives: [], millrace: { ageMs: days(31) } },
   ],
 
   jobKey: {

@@ -349,7 +349,8 @@ export const rows = {
   ],
   cancel: { story: story.cancels, gives: ['delayed', 'running'], ...both({}), millrace: {} },
   deleteAfterSeconds: [
-    { story: kept, gives: [], boss: { ageMs: days(7.1) }, millrace: { ageMs: days(7.1) } },
+    { story: kept, gives: [], boss: { ageMs: days(7.1) }, millrace: { ageMs: days(7.1), gives: ['failed'] } },
+    { story: kept, gives: [], millrace: { ageMs: days(31) } },
     {
       story: kept,
       gives: ['failed', 'succeeded'],
