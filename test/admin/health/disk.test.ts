@@ -49,7 +49,7 @@ it("estimates the size and growth of streams from a sample, and doctor's command
   const [, orders, logins] = await disk(db)
   const { out } = await millrace(/`millrace (.*)`/.exec(orders!.text)![1]!)
   expect(out).toBe(
-    "✓ orders keeps its events for 30 days, and those that a consumer or webhook hasn't read yet\n",
+    "✓ orders keeps its events for 30 days, and those that a consumer or webhook hasn't read yet for up to 90 days more\n",
   )
   expect((await disk(db)).slice(1)).toEqual([logins])
   expect((await readDiskUse(db)).growthBytesPerDay).toEqual(about(120_000))

@@ -33,7 +33,7 @@ it("finishes what Drizzle's migrator began, also twice at once, and keeps the ev
   expect(before).toHaveLength(1)
 
   expect(await migrated(url, '--dry-run')).toMatch(
-    /^review Dedupe keys .*\nwould restore the record of 62 .*\nwould restore the view job_runs.*\nwould apply 0062/,
+    /^review Dedupe keys .*\nreview streams with a retention .*\nwould restore the record of 62 .*\nwould restore the view job_runs.*\nwould apply 0062/,
   )
   expect(await query(url, 'select from millrace.migrations')).toEqual([])
 

@@ -21,7 +21,8 @@ const holder = `(select min(r.name) from millrace.reader_states r join millrace.
 /** For a row `t`, in SQL: the queue, job or reader that it waits for. */
 const owners: Record<string, string> = {
   events: holder,
-  deliveries: holder,
+  // the daily scan can come before retention, and then finds a released event's dead letter a week later
+  deliveries: `coalesce(${holder}, (select h.name from held_last_week h where h."offset" = t."offset"))`,
   skipped_events: holder,
   failed_events: holder,
   messages: unfinished('t.id'),
@@ -39,15 +40,20 @@ async function listTables({ query }: Installation): Promise<string[]> {
 
 /** Reads every table in Postgres's catalogue. */
 export async function takeCensus(installation: Installation): Promise<Content[]> {
+  const { query } = installation
+  await query('create temporary table if not exists held_last_week ("offset" bigint, name text)')
   const rows = (await listTables(installation)).map(
     (table) => `select '${table}', t::text, ${owners[table] ?? 'null'} from millrace.${table} t`,
   )
-  return installation.query<Content>(`select p.tablename as table, count(r.line)::integer as rows,
+  const census = await query<Content>(`select p.tablename as table, count(r.line)::integer as rows,
       coalesce(array_agg(distinct r.owner) filter (where r.owner is not null), '{}') as waiting,
       count(r.line) filter (where r.owner is null)::integer as others,
       min(substring(r.line from 'week-(\\d+)-')::integer) filter (where r.owner is null) as "oldestWeek"
     from pg_tables p left join (${rows.join(' union all ')}) r (name, line, owner) on r.name = p.tablename
     where p.schemaname = 'millrace' group by 1 order by 1`)
+  await query(`with earlier as (delete from held_last_week)
+    insert into held_last_week select t."offset", ${holder} from millrace.events t`)
+  return census
 }
 
 /** The tables that have a row with the text. */
