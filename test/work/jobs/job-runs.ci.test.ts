@@ -4,6 +4,7 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import { bigint, getViewConfig, pgTable, type PgColumn } from 'drizzle-orm/pg-core'
 import pg from 'pg'
 import { describe, expect, expectTypeOf, it, onTestFinished } from 'vitest'
+import { defineApp } from '../../../src/app/entries/node-app.ts'
 import { listJobRuns } from '../../../src/app/jobs/list-runs.ts'
 import type { RunFilter, RunPage } from '../../../src/base/api/job.ts'
 import { runStates, type RunQuery, type RunState } from '../../../src/base/api/run.ts'
@@ -361,6 +362,7 @@ describe('job.list', () => {
           code: 'INVALID_INPUT',
           message: expect.stringContaining(Object.keys(query)[0]!),
         })
-    await expect(listJobRuns(job.db, job.name, {}, { tenant: 'acme' } as object)).rejects.toThrow('no effect')
+    const declared = defineApp().job(job.name, {}, () => {})
+    await expect(declared.list({}, { tenant: 'acme' } as object)).rejects.toThrow('no effect')
   })
 })
