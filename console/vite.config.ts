@@ -49,10 +49,13 @@ export default defineConfig({
       output: {
         codeSplitting: {
           groups: [
-            { name: 'queries', test: /react-query.*use(Infinite)?Query\.js$/ },
+            {
+              name: 'queries',
+              test: /react-query.*use(Infinite)?Query\.js$|query-core.*queryClient\.js$|react-dom.index\.js$/,
+            },
             {
               name: 'words',
-              test: /src.parts.((credential|health)-words|causes|format|is-late|local-span|webhook-formats)\.ts$/,
+              test: /preload-helper|src.parts.((credential|health|request)-words|causes|format|is-late|last-attempts|local-span|webhook-formats|when)\.tsx?$/,
             },
           ],
         },
