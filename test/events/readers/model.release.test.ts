@@ -16,7 +16,7 @@ import {
   type ModelReader,
   type Release,
 } from './support/model.ts'
-import { addConsumer, addWebhook, configure, minuteMs, operations } from './support/operations.ts'
+import { addConsumer, addWebhook, configure, fallBehind, minuteMs, operations } from './support/operations.ts'
 
 const start = usePlatform()
 const steps = extent(30, 300)
@@ -73,6 +73,7 @@ async function openModel(options: PlatformOptions, seed: string): Promise<Model>
     addWebhook,
     addWebhook,
     addWebhook,
+    fallBehind,
   ]
   for (const operation of first) await platform.time.finish(operation(model))
   await platform.advance(minuteMs)

@@ -83,6 +83,15 @@ export async function configure(model: Model): Promise<void> {
   model.retention = { ...retention, since: model.platform.now }
 }
 
+/** Begins with the default, and with paused webhooks, so that even a short run has holds. */
+export async function fallBehind(model: Model): Promise<void> {
+  const retention = await orders(model).configure({ ageMs: null, count: 4, keepUnread: null })
+  model.retention = { ...retention, since: model.platform.now }
+  for (const { kind, name, endpoint } of model.readers)
+    if (kind === 'webhook' && endpoint !== 'picky' && model.random.chance(0.7))
+      await model.platform.store.webhooks.pause(name)
+}
+
 function forget(model: Model, reader: ModelReader): void {
   model.readers = model.readers.filter((other) => other !== reader)
 }
