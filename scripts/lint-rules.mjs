@@ -54,7 +54,7 @@ const mayImport = {
   schema: ['errors', 'names', 'api'],
   // the types that the server and its clients share
   api: ['errors', 'names'],
-  db: ['errors', 'names', 'schema', 'ports'],
+  db: ['errors', 'names', 'json', 'schema', 'ports'],
   'event-types': ground,
   streams: [...ground, 'event-types'],
   // a queue can have a target, which receives its messages like a webhook

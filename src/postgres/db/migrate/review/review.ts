@@ -8,6 +8,7 @@ import { reviewKeyStreams } from './key-streams.ts'
 import { reviewSecrets } from './secrets.ts'
 import { reviewAgentsOfUsers } from './agents-of-users.ts'
 import { reviewUnreadEvents } from './unread-events.ts'
+import { reviewLongIntegers } from './long-integers.ts'
 import { reviewSources } from './sources.ts'
 
 /**
@@ -30,6 +31,7 @@ const reviews: Record<string, Review> = {
   "customers' sources": reviewSources,
   "agents' subscriptions": reviewAgentsOfUsers,
   'streams with a retention': reviewUnreadEvents,
+  'runs with long integers': reviewLongIntegers,
 }
 
 /** A missing table, column or function, and a missing privilege. */
