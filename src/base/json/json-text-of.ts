@@ -64,6 +64,7 @@ function findLoss(given: unknown, key: string | number, spared?: string): Loss |
   }
   if (!isEmpty) return false
   // built-in objects name their kind, and instances of users' classes don't
-  const kind = 'then' in value ? 'Promise' : Object.prototype.toString.call(value).slice(8, -1)
+  const tag = value instanceof Error ? 'Error' : Object.prototype.toString.call(value).slice(8, -1)
+  const kind = 'then' in value ? 'Promise' : tag
   return kind !== 'Object' && kind !== spared && JSON.stringify(value) === '{}' && { path: '', kind }
 }
