@@ -85,6 +85,7 @@ export function handlerOf(
       return run(runOf(context, arrived, env as Variables))
     },
     onFailure: hook,
+    given: { run, onFailure: onEnd ?? onFailure },
   })
   return async (message, context) => {
     const { [failureHeaders.id]: failedRun, [failureHeaders.key]: key = null } = message.headers ?? {}

@@ -45,6 +45,8 @@ export interface ExecutionParts
       'job' | 'host' | 'isOnce' | 'around' | 'record' | 'unstored' | 'onAttempt' | 'onFailed' | 'inOwnContext'
     > {
   traps: Traps
+  /** The user's function. */
+  handler: unknown
   /**
    * A statement has shown that the run was cancelled, or that another worker has it.
    *
@@ -110,6 +112,8 @@ export class Execution {
   #failedJobs: Set<string> | undefined
   /** No step before this index of the journal's `ended` is open. */
   #cursor = 0
+  /** How many steps had ended when the run was loaded. Their functions don't run again. */
+  #endedBefore = 0
   /** The wait for which the run keeps its worker. */
   #staysFor: Open | undefined
   /** A step has waited for a slot in vain. It has to run, even if the code doesn't await it. */
@@ -152,6 +156,7 @@ export class Execution {
   async load(): Promise<boolean> {
     this.#isTurnDue = true
     await this.#journal.load()
+    this.#endedBefore = this.#journal.ended.length
     this.replayedThrough = replayedThrough(this.#parts.message, this.#journal)
     this.replay = new Replay(this.#journal.reachedSteps(), this.#journal.seen)
     this.#turn()
@@ -231,7 +236,7 @@ export class Execution {
     if (this.#ending === undefined && ending.how === 'threw' && this.#failures?.judge(ending.error))
       this.#ending = { ...ending, error: asFinal(ending.error) }
     if (this.#ending === undefined && ending.how === 'returned') {
-      const cutOff = this.#unawaited.noteReturn(this.#open.values())
+      const cutOff = this.#unawaited.noteReturn(this.#open.values(), this.#parts.handler)
       if (cutOff !== undefined) this.#fail(cutOff.name, notAwaited)
     }
     this.#ending ??= ending
@@ -390,6 +395,7 @@ export class Execution {
     this.replay.settle(step.name)
     this.#order.settle(position)
     this.#seen = Math.max(this.#seen, position)
+    if (entry.index < this.#endedBefore) this.#unawaited.noteReplay(step, entry.state === 'failed')
     if (entry.state === 'failed') {
       this.#seenFailure = Math.max(this.#seenFailure, position)
       this.#unawaited.noteFailure(step)

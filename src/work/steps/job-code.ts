@@ -100,6 +100,8 @@ export interface JobCode {
   run: (context: RunContext) => unknown
   /** Has a run of its own, with the data, type, headers and tenant of the one that failed. */
   onFailure?: ((context: RunContext, failure: RunFailure) => unknown) | undefined
+  /** The user's functions behind those two, whose texts `UnawaitedSteps` reads. */
+  given?: { run: unknown; onFailure: unknown }
   around?: Around | undefined
   /** It doesn't apply to `onFailure`. */
   atMostOnce?: boolean | undefined

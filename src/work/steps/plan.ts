@@ -17,6 +17,8 @@ export interface WorkPlan {
   options: StepOptions
   /** An attempt only starts with one of them. */
   slots?: Line | undefined
+  /** The user's function, whose text `UnawaitedSteps` reads. */
+  given?: unknown
   work(context: StepAttempt, checkpoint: Checkpoint): unknown
 }
 

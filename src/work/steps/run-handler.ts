@@ -485,6 +485,7 @@ class RunAttempt implements RunContext, Caller {
       onLost: (reason, steps) => this.#leaveBehind(reason, steps),
       around,
       traps,
+      handler: code.given?.[this.message.headers?.[failureHeaders.id] === undefined ? 'run' : 'onFailure'],
       inOwnContext: this.#inOwnContext,
       onEnd: this.#onEnd,
     }))

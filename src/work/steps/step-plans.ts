@@ -33,10 +33,15 @@ export function createStep(parts: StepParts): Step {
   const reach = parts.reach as (name: string, plan: () => Plan) => Promise<never>
   const step: Step = {
     run: (name, work, options) =>
-      reach(name, () => ({ kind: 'run', options: checked(work, options), work: (context) => work(context) })),
+      reach(name, () => ({
+        kind: 'run',
+        options: checked(work, options),
+        given: work,
+        work: (context) => work(context),
+      })),
     transaction: (name: string, ...given: unknown[]) => reach(name, () => readTransaction(parts, given)),
     batch: (name, work, options) =>
-      reach(name, () => ({ options: checked(work, options), ...planBatch(parts, work) })),
+      reach(name, () => ({ options: checked(work, options), given: work, ...planBatch(parts, work) })),
     sleep: (name, ms) => reach(name, () => ({ kind: 'sleep', wait: () => ({ waitMs: duration(ms, 'ms') }) })),
     sleepUntil: (name, time) =>
       reach(name, () => ({ kind: 'sleep', wait: () => ({ at: dateText(time, 'time') }) })),
@@ -100,7 +105,7 @@ function readTransaction(parts: StepParts, given: unknown[]): WorkPlan {
   const hasClient = typeof given[1] === 'function'
   const [client, work, options] = (hasClient ? given : [undefined, ...given]) as TransactionCall
   if (hasClient) assertTransactionSource(client)
-  return { options: checked(work, options), ...planTransaction(parts, client, work) }
+  return { options: checked(work, options), given: work, ...planTransaction(parts, client, work) }
 }
 
 function planCall<Input>(

@@ -7,9 +7,20 @@ interface Started {
   stretch: number
 }
 
+const comments = /\s(?:\/\/.*|\/\*[^]*?\*\/)/g
+/** `forEach(async …)` and `forEach((order) => ship(step, order))`, which both drop a promise. */
+const asyncForEach = /\.forEach\(\s*(?:async\b|\(?[\w, ]*\)?\s*=>\s*\w+\([^()]*\bstep\b)/
+/** The words with which a function can get past a failure. */
+const catching = /\b(?:catch|then|allSettled|any|race)\b/
+
+function textOf(given: unknown): string {
+  return String(given).replace(comments, '')
+}
+
 /**
  * Finds the steps that a handler has forgotten to await. The loser of a race is also open when the handler returns. But a
  * winner needs time, or has settled before. So a step is no loser if the handler returns in the stretch that has started it.
+ * After that, no promise shows whether a branch is in a race, so the handler's text has to tell.
  */
 export class UnawaitedSteps<Step extends Started> {
   /** Counts the stretches in which the code runs without waiting for anything. */
@@ -25,9 +36,21 @@ export class UnawaitedSteps<Step extends Started> {
     if (step.promise.isIgnored) this.#failed.push(step)
   }
 
+  /**
+   * A replay doesn't run a step's function, which may have awaited the steps that failed before. It can't have, if it has
+   * succeeded and catches nothing.
+   */
+  noteReplay({ plan }: Step, hasFailed: boolean): void {
+    if (this.#failed.length > 0 && 'work' in plan && (hasFailed || catching.test(textOf(plan.given))))
+      this.#failed.length = 0
+  }
+
   /** Returns a step whose branch would never go on, as in `forEach(async …)`. */
-  noteReturn(open: Iterable<Step>): Step | undefined {
-    for (const step of [...this.#failed, ...open]) {
+  noteReturn(open: Iterable<Step>, handler: unknown): Step | undefined {
+    const steps = [...open]
+    const waiting = steps.find(({ promise }) => promise.isAwaited && promise.isResultAwaited)
+    if (waiting !== undefined && asyncForEach.test(textOf(handler))) return waiting
+    for (const step of [...this.#failed, ...steps]) {
       const { plan, promise } = step
       const isNew = step.stretch === this.stretch
       if (isNew && promise.hasContinuation) return step

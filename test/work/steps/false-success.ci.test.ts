@@ -27,6 +27,40 @@ const mistakes = {
     },
     unawaited,
   ],
+  'forEach before a step': [
+    async ({ step }) => {
+      orders.forEach(async (order) => await step.run('ship', down).then(() => ship(step, order)))
+      await step.run('notify', () => {})
+    },
+    unawaited,
+  ],
+  'forEach before a wait that is too short': [
+    async ({ step }) => {
+      orders.forEach(async (order) => {
+        await step.run('pack', () => {})
+        await rest(step)
+        await ship(step, order)
+      })
+      await step.sleep('pause', 20)
+    },
+    unawaited,
+  ],
+  'forEach with a function of steps': [
+    async ({ step }) => {
+      orders.forEach(() => rest(step))
+      await step.run('notify', () => {})
+    },
+    unawaited,
+  ],
+  'a forgotten failure before a step and a replay': [
+    async ({ step }) => {
+      void step.run('ship', down, { maxAttempts: 1 })
+      await step.sleep('rest', 20)
+      await step.run('notify', () => {})
+      await step.sleep('rest', 20)
+    },
+    /returned without awaiting it.*carrier down/,
+  ],
   'a list of promises': [({ step }) => orders.map((order) => ship(step, order)), unawaited],
   'a forgotten step that needs a retry': [({ step }) => void step.run('ship', down), unawaited],
   'a forgotten step that has failed for good': [
@@ -67,6 +101,41 @@ const correct = {
     },
     1,
   ],
+  'a failure that a step catches, before a replay': [
+    async ({ step }) => {
+      const early = step.run('early', down, { maxAttempts: 1 })
+      const result = await step.run('fallback', () => early.catch(() => 1))
+      await step.sleep('rest', 20)
+      return result
+    },
+    1,
+  ],
+  'a failure that a step passes on, before a replay': [
+    async ({ step }) => {
+      const early = step.run('early', down, { maxAttempts: 1 })
+      const result = await step.run('late', () => early, { maxAttempts: 1 }).catch(() => 1)
+      await step.sleep('rest', 20)
+      return result
+    },
+    1,
+  ],
+  'a race of a list that forEach has filled': [
+    ({ step }) => {
+      const branches = [rest(step)]
+      // not orders.forEach(async …)
+      orders.forEach((order) => branches.push(ship(step, order).then(() => 1)))
+      return Promise.race(branches)
+    },
+    1,
+  ],
+  'a race of steps beside forEach': [
+    ({ step }) => {
+      orders.forEach(async () => await pause(1))
+      return Promise.race([step.sleep('loses', day), step.run('wins', () => 1)])
+    },
+    1,
+  ],
+  'a timeout in a field': [() => ({ error: new DOMException('slow', 'TimeoutError') }), { error: {} }],
   'a failure that is ignored on purpose': [({ step }) => (step.run('try', down).catch(() => {}), 1), 1],
   'a step that succeeds unseen': [({ step }) => (void step.run('note', () => {}), 1), 1],
   'a field error': [() => ({ error: 'declined' }), { error: 'declined' }],
