@@ -14,9 +14,12 @@ export function nonce(): string {
   return `${performance.timeOrigin + performance.now()}-${++requests}`
 }
 
-/** Makes a statement over HTTP unique. The app's own Drizzle lets us change nothing else of a request. */
+/**
+ * Makes a statement over HTTP unique. The app's own Drizzle lets us change nothing else of a request. Without the semicolon, each `call`
+ * would get an entry of its own in pg_stat_statements before Postgres 16, and push out the app's.
+ */
 export function uniqueStatement(text: string): string {
-  return `${text} /* ${nonce()} */`
+  return `${text}; /* ${nonce()} */`
 }
 
 /** Makes the header `accept` unique. A header of our own would need the consent of each server's CORS rules. */

@@ -53,8 +53,8 @@ describe('a request of Neon by fetch', () => {
     const sent: Sent[] = []
     vi.stubGlobal('fetch', async (input: string, init: RequestInit) => {
       const headers = Object.fromEntries([...new Headers(init.headers)].filter(meaningful))
-      // each statement ends with a comment that makes it unique
-      const body: unknown = JSON.parse(String(init.body).replaceAll(/ \/\* [\d.-]+ \*\//g, ''))
+      // a comment makes each statement unique, and follows a semicolon so that pg_stat_statements ignores it
+      const body: unknown = JSON.parse(String(init.body).replaceAll(/; \/\* [\d.-]+ \*\//g, ''))
       sent.push({ url: input, method: init.method, headers, body })
       return Response.json({ fields: [], rows: [], command: 'SELECT', rowCount: 0 })
     })
