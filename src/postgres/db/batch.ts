@@ -16,6 +16,11 @@ export function isHttpBatch(tx: object): boolean {
   return ofCallers.has(tx) || (batches.has(tx) && !('rollback' in tx))
 }
 
+/** Whether the other items of a batch have committed by the time that a write can throw. Its statement has to fail instead. */
+export function commitsWithOthers({ drizzle }: Executor): boolean {
+  return batches.has(drizzle) && isHttpBatch(drizzle)
+}
+
 /** Whether this `tx` stands for the caller's own database over HTTP: see join-batch.ts. */
 export function isCallersBatch(tx: object): boolean {
   return ofCallers.has(tx)

@@ -7,7 +7,8 @@ import { hasMethod, senderOf, type Transaction } from './adapters/clients.ts'
 import { isHttpDatabase, type BatchDatabase, type BatchSession } from './adapters/http-database.ts'
 import { cutAtParameters } from './adapters/statement-text.ts'
 import { asCallersBatch, retryingOutdated } from './batch.ts'
-import { causes, rethrowWrappedSignal, translateError } from './translate-error.ts'
+import { isOwnRefusal } from './fail-batch.ts'
+import { rethrowWrappedSignal, translateError } from './translate-error.ts'
 
 /** A call that waits for a batch, or to be awaited. */
 export interface HeldCall {
@@ -119,9 +120,7 @@ function commit(items: readonly unknown[], calls: Calls, send: BatchSession['bat
       await Promise.allSettled(started.map(async ({ part }) => (await part)?.reject(error)))
       rethrowWrappedSignal(error)
       // the errors of the caller's own queries stay as Drizzle throws them
-      throw [...causes(error)].some(({ code }) => String(code).startsWith('MR'))
-        ? translateError(error)
-        : error
+      throw isOwnRefusal(error) ? translateError(error) : error
     } finally {
       await settled
     }

@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { AgentSubscription, CreatedWebhook, WebhookInput } from '../../base/api/webhook.ts'
 import { textArray } from '../../postgres/db/array-literal.ts'
+import { failBatch } from '../../postgres/db/fail-batch.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
@@ -11,7 +12,7 @@ import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts
 import { ownLimit } from './quota.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { lacksAllTenants } from './all-tenants.ts'
-import { typeMatchesNothing, unmatchedType, type Chooser } from './unmatched-type.ts'
+import { typeMatchesNothing, typeProblem, unmatchedType, type Chooser } from './unmatched-type.ts'
 import { audited } from '../../events/streams/audit.ts'
 import { tenantRequired } from '../../events/streams/has-tenants.ts'
 
@@ -98,6 +99,8 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     tenant: sql`${input.tenant ?? null}::text`,
     types: textArray([]),
   }
+  const problem = sql`case when not b.legal then 'from is beyond the last offset of this database'::text
+    when b.lacks_all_tenants then ${tenantRequired(input.stream).message}::text else ${typeProblem(sql`b.unmatched_type`)} end`
   return sql`
     with ${given},
     bounds as materialized (
@@ -121,7 +124,7 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     page as (select i.*, ${input.stream}::text as stream_name from inserted i),
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
-      b.lacks_all_tenants as "lacksAllTenants", b.unmatched_type as "unmatchedType",
+      b.lacks_all_tenants as "lacksAllTenants", b.unmatched_type as "unmatchedType", ${failBatch(on, problem)} as refused,
       exists (select from origin o where o.is_full) as "isFull",
       ${terms.most === undefined || terms.agent ? sql`null::integer` : ownLimit(on, input.tenant ?? null)} as "ownLimit",
       (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),

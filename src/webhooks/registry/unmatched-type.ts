@@ -31,3 +31,8 @@ export function typeMatchesNothing(entry: string): MillraceError {
     `has "${entry}", which matches no event type that the stream describes, and no recent event: correct its spelling. A new type has to be described first, in \`events\` of app.stream or with eventTypes.set (in a command, \`types set\`)`,
   )
 }
+
+/** The same refusal's message as an SQL expression. Null if `entry` is. */
+export function typeProblem(entry: SQL): SQL {
+  return sql`replace(${typeMatchesNothing('%').message}::text, '%'::text, ${entry})`
+}

@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Webhook, WebhookChange, WebhookSettings } from '../../base/api/webhook.ts'
 import { builtInFormats } from '../../base/api/webhook-format.ts'
 import { bigintArray, textArray } from '../../postgres/db/array-literal.ts'
+import { failBatch } from '../../postgres/db/fail-batch.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { defaultScheduleMs } from '../engine/attempt/retry-policy.ts'
@@ -19,7 +20,7 @@ import { checkedChange, type WithSecretUrl } from './secret-url.ts'
 import { settleAfter } from './settle-after.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { assertWithoutTenant } from './all-tenants.ts'
-import { typeMatchesNothing, unmatchedType, type Chooser } from './unmatched-type.ts'
+import { typeMatchesNothing, typeProblem, unmatchedType, type Chooser } from './unmatched-type.ts'
 import { audited } from '../../events/streams/audit.ts'
 
 /**
@@ -85,7 +86,7 @@ export async function updateWebhook(
       select null::text as unmatched, v.view, ${wake}, ${qualified(on, 'wake_stream')}(u.stream_id),
         ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked), sql`l.url`)} as audited
       from (${viewSelect(on)}) v cross join updated u cross join locked l
-      union all select n.entry, null, null, null, null from unmatched n where n.entry is not null`,
+      union all select n.entry, ${failBatch(on, typeProblem(sql`n.entry`))}, null, null, null from unmatched n where n.entry is not null`,
   )
   if (row?.unmatched) throw typeMatchesNothing(row.unmatched)
   if (row !== undefined) return toWebhook(row)

@@ -264,6 +264,40 @@ describe("a call with Drizzle's neon-http database as its tx", () => {
     expect(await stored()).toEqual([1, 2])
   })
 
+  it.each([
+    ['"order.plaecd"', { tenant: 'acme', types: ['order.plaecd'] }],
+    ['`allTenants: true`', {}],
+    ['from is beyond', { tenant: 'acme', from: 2 ** 50 }],
+  ])('Q3: commits no row beside a webhook that is refused: %s', async (words, given) => {
+    const { store } = watched
+    await store.eventTypes.set(name, 'order.placed')
+    await store.stream(name).publish({ ...placed(1), tenant: 'acme' })
+    const input = { stream: name, url: 'https://example.com/hook', ...given }
+    const refusal = { code: 'INVALID_INPUT', message: expect.stringContaining(words) }
+    const error = await db.batch([insert(1), store.webhooks.create(input, { tx: db })]).catch((e) => e)
+    expect(await stored()).toEqual([0, 1])
+    expect(error).toMatchObject(refusal)
+    await expect(
+      store.batch((tx) => [tx.insert(orders).values({ id: 1 }), store.webhooks.create(input, { tx })]),
+    ).rejects.toMatchObject(refusal)
+    expect(await stored()).toEqual([0, 1])
+  })
+
+  it('Q3: commits no row beside a change to a misspelled type', async () => {
+    const { store } = watched
+    await store.eventTypes.set(name, 'order.placed')
+    const { id } = await store.webhooks.create({ stream: name, url: 'https://example.com/hook' })
+    const change = (type: string) =>
+      store.batch((tx) => [
+        tx.insert(orders).values({ id: 1 }),
+        store.webhooks.update(id, { types: [type] }, { tx }),
+      ])
+    await expect(change('order.plaecd')).rejects.toThrow('"order.plaecd"')
+    expect(await stored()).toEqual([0, 0])
+    await change('order.placed')
+    expect(await stored()).toEqual([1, 0])
+  })
+
   it('Q3: sends to queues and topics and creates a webhook, in one request', async () => {
     const { store } = watched
     await store.topic(name).bind(name)
