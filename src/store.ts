@@ -3,7 +3,11 @@ import { tellAfterCommit, type TellingDb } from './postgres/db/after-commit.ts'
 import type { Calls, Target } from './postgres/db/calls.ts'
 import { loanOf } from './postgres/db/adapters/lend.ts'
 import { guardWrites } from './postgres/db/guard-writes.ts'
-import { insideTransaction, isInsideTransaction } from './postgres/db/open-transaction.ts'
+import {
+  insideTransaction,
+  isInsideTransaction,
+  outsideTransactions,
+} from './postgres/db/open-transaction.ts'
 import type { BatchResults, BatchWork, Db, StoreTransaction } from './postgres/db/port.ts'
 import { invalidInput, MillraceError } from './base/errors/millrace-error.ts'
 import { assertReadableName, assertSharedName } from './base/names/names.ts'
@@ -229,18 +233,8 @@ function createWorkers(
     startWorker(queue, handler, options) {
       const { attach } = open()
       const ending = new AbortController()
-      const worker = workQueue(
-        db,
-        queue,
-        handler,
-        {
-          ...options,
-          pollMs: options.pollMs ?? null,
-          ports,
-          attach,
-        },
-        ending,
-      )
+      const settings = { ...options, pollMs: options.pollMs ?? null, ports, attach }
+      const worker = outsideTransactions(() => workQueue(db, queue, handler, settings, ending))
       workers.set(worker, ending)
       void worker.stopped.then(() => workers.delete(worker))
       // what it gave back or freed last is left to the queue's target

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'hono'
 import type { CallPath, Writes } from '../../postgres/db/calls.ts'
-import { assertJoined } from '../../postgres/db/open-transaction.ts'
+import { assertJoined, logOutsideTransactions } from '../../postgres/db/open-transaction.ts'
 import type { TxOption } from '../../postgres/db/port.ts'
 import type { DrainReport } from '../../runtime/drains/report.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
@@ -54,7 +54,7 @@ export class Runtime {
 
   constructor(platform: Platform, parts: Parts, options: AppOptions) {
     this.basePath = options.basePath ?? '/millrace'
-    this.ports = createSystemPorts(options.log ?? consoleLog)
+    this.ports = createSystemPorts(options.log ? logOutsideTransactions(options.log) : consoleLog)
     this.guard = guardDeclaring({
       name: options.name,
       databaseUrl: options.databaseUrl,

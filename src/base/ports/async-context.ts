@@ -2,6 +2,8 @@
 export interface AsyncContext<Value> {
   run<Result>(value: Value, work: () => Promise<Result>): Promise<Result>
   get(): Value | undefined
+  /** Runs `work`, and all that it starts, without the value. */
+  exit<Result>(work: () => Result): Result
 }
 
 /** The part of `AsyncLocalStorage` that is needed. */
@@ -13,10 +15,11 @@ export interface Storage<Value> {
 
 /** It is only switched on while work runs in it. */
 export function createAsyncContext<Value>(): AsyncContext<Value> {
-  let storage: Storage<Value> | undefined
+  let storage: Storage<Value | undefined> | undefined
   let running = 0
   return {
     get: () => storage?.getStore(),
+    exit: (work) => (storage?.getStore() === undefined ? work() : storage.run(undefined, work)),
     async run(value, work) {
       storage ??= createStorage()
       if (storage === undefined) return work()

@@ -4,6 +4,7 @@ import { isSingleUse, isTransaction, type Transaction } from './adapters/clients
 import { askingForId } from './adapters/transaction-id.ts'
 import { isHttpBatch } from './batch.ts'
 import { CommitWatch, transactionIdOf } from './foreign-commit.ts'
+import { outsideTransactions } from './open-transaction.ts'
 import type { BatchResults, BatchWork, Db, DrizzlePg, Executor, TxOption } from './port.ts'
 import { canShare } from './share-statement.ts'
 import { mayHaveCommitted } from './may-have-committed.ts'
@@ -24,8 +25,11 @@ export type Told = Written | 'queues'
 
 /** Returns what `deliver` does, which may be a promise. */
 function pass(deliver: Deliver, told: Told): void {
-  if (told !== 'queues') return deliver(told)
-  return deliver.toQueues === undefined ? deliver({ streamIds: 'all' }) : deliver.toQueues()
+  // after a call with `{ tx: false }`, a drain would otherwise run its jobs inside the caller's transaction
+  return outsideTransactions(() => {
+    if (told !== 'queues') return deliver(told)
+    return deliver.toQueues === undefined ? deliver({ streamIds: 'all' }) : deliver.toQueues()
+  })
 }
 
 /** A database, and how to report writes. */

@@ -7,6 +7,7 @@ import { isTransaction } from './adapters/clients.ts'
 import { isHttpDatabase } from './adapters/http-database.ts'
 import { callerScopes, keepCallers, type Loan } from './adapters/loan.ts'
 import { isKnownPool } from './client-internals.ts'
+import { outsideTransactions } from './open-transaction.ts'
 import type { Db, TxOption } from './port.ts'
 
 /** A public call, as it is made. */
@@ -73,7 +74,11 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
     const err = guards.get(loan)?.(call)
     if (err === undefined) continue
     if (isOpen(loan)) loan.misuse ??= err
-    else log.error({ err }, 'A call came after its transaction had ended, and was refused')
+    // a log that publishes would be refused in turn, without end
+    else
+      outsideTransactions(() =>
+        log.error({ err }, 'A call came after its transaction had ended, and was refused'),
+      )
     const refused = Promise.reject(err)
     // it is reported either way, so a call that nobody awaits needn't end the process
     refused.catch(() => {})
@@ -94,7 +99,7 @@ function outsideOf(loan: Loan, guard: Guard, call: GuardedCall): MillraceError |
     if (!isOpen(loan) || pool?.hasOneSession !== true || pool.id !== call.db().pool?.id) return undefined
     return new MillraceError(
       'TRANSACTION_UNSUPPORTED',
-      `${name} can't use \`{ tx: false }\` on PGlite, whose single session the open transaction is using: call it before or after the transaction, or use a Postgres server`,
+      `${name} can't use \`{ tx: false }\` on PGlite or a pool of one connection, because it needs a second one: call it before or after the transaction, or use a Postgres server with a larger pool`,
     )
   }
   if (!call.needsTx || (tx !== undefined && !isWholeDatabase(tx))) return undefined

@@ -1,7 +1,9 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { createAsyncContext } from '../../base/ports/async-context.ts'
+import type { Log } from '../../base/ports/ports.ts'
 import { assertTransaction, isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
+import { withoutCallers } from './adapters/loan.ts'
 import { assertPartOfBatch } from './part-of-batch.ts'
 
 /** A transaction whose work is running. */
@@ -33,6 +35,18 @@ export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
   return found === undefined ? call() : context.run({ ...found, isBeside: true }, call)
 }
 
+/** Runs what only happens to start in a transaction, such as a worker or the app's log. Its calls aren't checked, and can't fail the transaction. */
+export function outsideTransactions<T>(work: () => T): T {
+  return context.exit(() => withoutCallers(work))
+}
+
+/** A log that may publish its lines, wherever they are written. */
+export function logOutsideTransactions(log: Log): Log {
+  const at = (level: keyof Log) => (facts: object, message: string) =>
+    outsideTransactions(() => log[level](facts, message))
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
+}
+
 /** Whether the caller runs inside an open transaction on this database. */
 export function isInsideTransaction(database: DrizzlePg): boolean {
   for (let found = context.get()?.transaction; found !== undefined; found = found.outer)
@@ -55,7 +69,7 @@ export function assertJoined(database: DrizzlePg, options: TxOption | undefined)
   } else if (isInsideTransaction(database) && !context.get()?.isBeside) {
     throw invalidInput(
       'tx',
-      'is missing: inside `transaction`, pass `{ tx }` to every call. To make one on its own, pass `{ tx: false }`',
+      'is missing: inside `transaction`, pass `{ tx }` to every call. To make one on its own, pass `{ tx: false }`. If it takes no `tx`, call it before or after the transaction',
     )
   }
 }

@@ -4,7 +4,8 @@ import { neon } from '@neondatabase/serverless'
 import { drizzle as overHttp } from 'drizzle-orm/neon-http'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
+import { createMillrace } from '../../../src/millrace.ts'
 import { kinds as borrowers } from '../../postgres/orms/support/borrowers.ts'
 import { uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
 import { poolFor, send } from './support/clients.ts'
@@ -147,6 +148,20 @@ describe.each([
     expect(await events()).toEqual(['branch'])
   })
 
+  it("leaves alone the handler of a queue's worker that it has started", async () => {
+    const { run, rows, events } = await play({
+      async worker({ app, publish }) {
+        const queue = app.store.queue(uniqueName())
+        await queue.send({ data: 1 }, { tx: false })
+        await new Promise((resolve) => {
+          const worker = queue.work(() => publish().then(resolve, resolve))
+          onTestFinished(() => worker.stop())
+        })
+      },
+    })
+    expect([await run(), await rows(), await events()]).toEqual([{ worker: null }, ['worker'], ['worker']])
+  })
+
   if (kind === 'transaction') return
 
   it('Q3: refuses code that wakes up after its timeout', async () => {
@@ -175,4 +190,54 @@ it('lets a job publish after its transaction step, also if that has failed', asy
   await app.start()
   await job.result((await job.send()).id)
   expect((await notices.read()).events).toMatchObject([{ type: 'done' }, { type: 'failed' }])
+})
+
+it("lets the app's log publish a line that a transaction step writes", async () => {
+  const lines: Promise<unknown>[] = []
+  const warn = (_: object, data: string) => void lines.push(log.publish({ type: 'logged', data }))
+  const app = shop.create({ log: { ...silentLog, warn } })
+  const [log, db] = [app.stream(uniqueName()), poolFor(shop.url(), 2)]
+  const job = app.job(uniqueName(), once, (run) =>
+    run.step.transaction('pay', db, () => run.log.warn('overdrawn'), once),
+  )
+  await app.start()
+  await job.result((await job.send()).id)
+  await Promise.all(lines)
+  expect((await log.read()).events.map(({ data }) => data)).toContain('overdrawn')
+})
+
+describe('a store', () => {
+  const notice = { type: 'noted', data: 1 }
+  const open = (options: object) =>
+    createMillrace({ db: { ...shop.create().store.db, close: async () => {} }, ...options })
+
+  it('reports a late call once to a log that publishes', async () => {
+    const lines: Promise<unknown>[] = []
+    const error = () => void lines.push(log.publish(notice))
+    const store = open({ ports: createSystemPorts({ ...silentLog, error }) })
+    const [log, failed] = [store.stream(uniqueName()), gate()]
+    let late: Promise<unknown> | undefined
+    await store
+      .transaction(async () => {
+        late = failed.opened.then(() => log.publish(notice))
+        throw new Error('regret')
+      })
+      .catch(failed.open)
+    await expect(late).rejects.toThrow('would commit on its own')
+    expect(await Promise.all(lines)).toHaveLength(1)
+  })
+
+  it('leaves alone the work that a call with `{ tx: false }` wakes', async () => {
+    let woken: Promise<unknown> | undefined
+    const store = open({ deliver: () => void (woken ??= notices.publish(notice)) })
+    const notices = store.stream(uniqueName())
+    await store.transaction(() => notices.publish(notice, { tx: false }).then(() => woken))
+    expect((await notices.read()).events).toHaveLength(2)
+  })
+
+  it('says where to make a call that takes no `tx`', async () => {
+    const store = open({})
+    const locking = store.transaction(() => store.lock(uniqueName()).with({ ttlMs: 1_000 }, async () => {}))
+    await expect(locking).rejects.toThrow('before or after')
+  })
 })

@@ -72,6 +72,11 @@ export function keepCallers<T>(work: () => Promise<T>): Promise<T> {
   return callers.run(callers.get() ?? [], work)
 }
 
+/** Runs `work` as nobody's doing. */
+export function withoutCallers<T>(work: () => T): T {
+  return callers.exit(work)
+}
+
 /** The scopes in which the caller runs, from the inside out. */
 export function callerScopes(): Scope[] {
   return callers.get()?.filter((one) => 'loan' in one) ?? []
