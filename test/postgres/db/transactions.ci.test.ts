@@ -127,7 +127,7 @@ describeOnEveryDriver(
       await store.transaction(async (tx) => {
         await expect(store.stream('w1').publish(event, { tx: store as never })).rejects.toMatchObject(wrong)
         await expect(store.stream('w1').publish({ ...event, tx } as never, { tx })).rejects.toMatchObject({
-          message: 'tx is an option: pass `{ tx }` last',
+          message: 'tx has no effect here: pass `{ tx }` last, to a call that can join a transaction',
         })
       })
       expect(() => createMillrace({ db: store.db.drizzle as never })).toThrow(/must come from a driver/)
