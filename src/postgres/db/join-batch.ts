@@ -47,7 +47,7 @@ const reasons = {
   wrapped:
     'of db.batch is a promise. Put each call in the list as it is, with `{ tx: db }`, and without `async`, `then` or `catch` around it',
   started:
-    'of db.batch has already run. Make each call in the list, without `await`, and use it once: `db.batch([…, events.publish(event, { tx: db })])`',
+    'of db.batch has already run. Make each call in the list, without `await`, and use it once: `db.batch([query, events.publish(event, { tx: db })])`',
   otherDatabase: 'of db.batch has another `tx`. Pass the same `db` whose batch you call: `{ tx: db }`',
   otherList:
     'can only join db.batch, not `pipeline`, `parallel` or the batch of another `tx`. Pass the same `db` whose batch you call: `{ tx: db }`',

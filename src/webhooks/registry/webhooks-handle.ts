@@ -370,15 +370,15 @@ export const webhookCalls: Calls<Webhooks> = {
   delete: { options: 1, wakes: 'all' },
   pause: { options: 1, wakes: 'all' },
   get: { options: 1 },
-  list: { },
+  list: {},
   test: { sends: true },
   challenge: { sends: true },
-  deliveries: { },
-  delivery: { },
-  eventDeliveries: { },
-  attempts: { },
-  failure: { },
-  history: { },
+  deliveries: {},
+  delivery: {},
+  eventDeliveries: {},
+  attempts: {},
+  failure: {},
+  history: {},
 }
 
 /** Sends no statement. */
