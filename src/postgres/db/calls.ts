@@ -2,12 +2,14 @@
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
 import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
+import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
-import { refusedCall } from './guard-writes.ts'
+import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
 import { assertJoined, besideTransaction } from './open-transaction.ts'
 import { noteCall } from './part-of-batch.ts'
 import type { Db, TxOption } from './port.ts'
+import { transactionEnded } from './transaction-ended.ts'
 
 /** Describes a call that returns a promise. */
 export interface Call {
@@ -92,6 +94,7 @@ export function expose<Handle extends object, Opened extends Target>(
   create: (opened: Opened) => Handle,
   owner?: string,
 ): Omit<Handle, 'name'> {
+  watchDrizzle()
   // kept, because concurrent calls of one handle share their statements
   const handles = new WeakMap<Opened, Handle>()
   function handleOf(opened: Opened): Members {
@@ -159,7 +162,9 @@ function start<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
-  const making = make(path, call, methodOf, given)
+  const around = call.wakes === undefined ? [] : appTransactionsOf(optionsOf(call, given)?.tx)
+  if (around.some(({ hasEnded }) => hasEnded)) return refusedLate(transactionEnded(), path.ports.log)
+  const making = finishBeforeEnd(make(path, call, methodOf, given), around)
   noteCall(making)
   if (call.wakes === undefined || path.writes === undefined) return making
   path.writes.hasAny = true

@@ -73,18 +73,25 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
   for (const { loan } of callerScopes()) {
     const err = guards.get(loan)?.(call)
     if (err === undefined) continue
-    if (isOpen(loan)) loan.misuse ??= err
-    // a log that publishes would be refused in turn, without end
-    else
-      outsideTransactions(() =>
-        log.error({ err }, 'A call came after its transaction had ended, and was refused'),
-      )
-    const refused = Promise.reject(err)
-    // it is reported either way, so a call that nobody awaits needn't end the process
-    refused.catch(() => {})
-    return refused
+    if (!isOpen(loan)) return refusedLate(err, log)
+    loan.misuse ??= err
+    return reported(err)
   }
   return undefined
+}
+
+/** The answer to a call that comes after the end of its transaction. */
+export function refusedLate(err: MillraceError, log: Log): Promise<never> {
+  // a log that publishes would be refused in turn, without end
+  outsideTransactions(() => log.error({ err }, 'A call came after its transaction had ended, and was refused'))
+  return reported(err)
+}
+
+/** The error is reported elsewhere, so a call that nobody awaits needn't end the process. */
+function reported(err: MillraceError): Promise<never> {
+  const refused = Promise.reject(err)
+  refused.catch(() => {})
+  return refused
 }
 
 function isOpen(loan: Loan): boolean {

@@ -1,0 +1,96 @@
+// Drizzle's `tx` still sends statements after its COMMIT or ROLLBACK. A write would then commit on its own, or in the transaction
+// of the connection's next user. Neither `tx` nor the connection shows that, so we wrap `transaction` of Drizzle's classes.
+import { drizzle } from 'drizzle-orm/pg-proxy'
+import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
+import { drizzleKind, isSingleUse, isTransaction, type Transaction } from './clients.ts'
+import type { Foreign } from './foreign.ts'
+import { loanOf } from './lend.ts'
+
+/** A transaction or a savepoint that the app has begun. */
+export interface AppTransaction {
+  outer: AppTransaction | undefined
+  hasEnded: boolean
+  /** Our writes that are under way in it. Its end waits for them. */
+  writes: Set<Promise<unknown>>
+}
+
+const { transactions, wrapped } = sharedByCopies('drizzleTransactions', () => ({
+  transactions: new WeakMap<object, AppTransaction>(),
+  wrapped: new WeakSet<object>(),
+}))
+
+let isWatching = false
+
+/** Watches the transactions that begin from now on, with any driver. */
+export function watchDrizzle(): void {
+  if (!isWatching) wrapClassesOf(drizzle(async () => ({ rows: [] })))
+  isWatching = true
+}
+
+/** The transaction of a `tx`, and those around it. None for other clients, and for a `tx` that its loan watches. */
+export function appTransactionsOf(tx: Transaction | false | undefined): AppTransaction[] {
+  if (!tx || drizzleKind(tx) === '' || loanOf(tx) !== undefined) return []
+  const all: AppTransaction[] = []
+  for (let one = transactions.get(tx); one !== undefined; one = one.outer) all.push(one)
+  // the app has another copy of Drizzle, such as its CommonJS build
+  if (all.length === 0 && isTransaction(tx) && isSingleUse(tx)) wrapClassesOf(tx)
+  return all
+}
+
+/** Makes transactions wait for a write, in case its caller doesn't. */
+export function finishBeforeEnd<T>(write: Promise<T>, around: readonly AppTransaction[]): Promise<T> {
+  if (around.length === 0) return write
+  const watched: Promise<T> = write.finally(() => around.forEach(({ writes }) => writes.delete(watched)))
+  for (const { writes } of around) writes.add(watched)
+  return watched
+}
+
+function wrapClassesOf(database: object): void {
+  for (
+    let shared = Object.getPrototypeOf(database);
+    shared !== null;
+    shared = Object.getPrototypeOf(shared)
+  ) {
+    if (wrapped.has(shared)) return
+    wrapped.add(shared)
+    if (!Object.hasOwn(shared, 'transaction')) continue
+    const { transaction } = shared
+    shared.transaction = function (this: object, work: Work, ...rest: unknown[]): unknown {
+      return transaction.call(this, (tx: Foreign) => runWatched(work, tx, transactions.get(this)), ...rest)
+    }
+  }
+}
+
+type Work = (tx: object) => unknown
+
+function runWatched(work: Work, tx: object, outer: AppTransaction | undefined): unknown {
+  const own: AppTransaction = { outer, hasEnded: false, writes: new Set() }
+  transactions.set(tx, own)
+  // each driver has its own method for savepoints
+  wrapClassesOf(tx)
+  let returned: unknown
+  try {
+    returned = work(tx)
+  } catch (error) {
+    returned = Promise.reject(error)
+  }
+  // postgres.js runs a list of queries, but only one that is returned at once
+  return Array.isArray(returned) ? returned : endAfter(returned, own)
+}
+
+async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown> {
+  let result: unknown
+  let unfinished: Promise<unknown>[]
+  try {
+    result = await returned
+  } finally {
+    own.hasEnded = true
+    unfinished = [...own.writes]
+    if (unfinished.length > 0) await Promise.allSettled(unfinished)
+  }
+  // the rows must not commit without their event
+  for (const write of unfinished) await write
+  // what a released savepoint writes still commits with its rows
+  own.hasEnded = own.outer === undefined
+  return result
+}

@@ -1,0 +1,155 @@
+// The app begins these transactions itself, so Millrace has no loan that watches them.
+import { randomUUID } from 'node:crypto'
+import { Pool as NeonPool } from '@neondatabase/serverless'
+import { sql } from 'drizzle-orm'
+import { drizzle as onNeon } from 'drizzle-orm/neon-serverless'
+import { drizzle as onPg } from 'drizzle-orm/node-postgres'
+import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
+import pg from 'pg'
+import postgres from 'postgres'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import type { Millrace } from '../../../src/millrace.ts'
+import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
+import type { Db, DrizzlePg } from '../../../src/postgres/db/port.ts'
+import type { NeonGateway } from '../../../src/postgres/gateway/neon-gateway.ts'
+import type { TestDatabase } from '../../support/database.ts'
+import { startGateway, useGateway } from '../../support/gateway.ts'
+import { createMigratedDatabase } from '../../support/migrated.ts'
+import { watchedStore } from './support/watched-store.ts'
+
+let database: TestDatabase
+let gateway: NeonGateway
+let leaveGateway: () => void
+let db: Db
+let store: Millrace
+let logged: string[]
+let name: string
+
+beforeAll(async () => {
+  database = await createMigratedDatabase()
+  gateway = await startGateway(database.url)
+  leaveGateway = useGateway(gateway)
+  db = createNodePostgresDb({ url: database.url })
+  await db.drizzle.execute('create table public.lines (name text)')
+})
+afterAll(async () => {
+  leaveGateway()
+  await gateway.close()
+  await db.close()
+  await database.drop()
+})
+beforeEach(() => {
+  ;({ store, logged } = watchedStore(db, () => false))
+  name = `n${randomUUID()}`
+})
+
+const undo = new Error('undo')
+const ended = 'belongs to a transaction that has ended'
+const insert = (tx: DrizzlePg) => tx.execute(sql`insert into public.lines values (${name})`)
+const publish = (tx: DrizzlePg) => store.stream(name).publish({ type: 'made', data: 1 }, { tx })
+/** It hashes the event before its statement. */
+const publishSlowly = (tx: DrizzlePg) =>
+  store.stream(name).publish({ type: 'made', data: 1 }, { tx, idempotencyKey: 'k' })
+
+async function stored(): Promise<{ rows: number; events: number }> {
+  const { rows } = await db.drizzle.execute(sql`select from public.lines where name = ${name}`)
+  return { rows: rows.length, events: (await store.stream(name).read()).events.length }
+}
+
+const drivers = {
+  pg: (connectionString: string) => onPg({ client: new pg.Pool({ connectionString, max: 1 }) }),
+  "Neon's pool": (connectionString: string) => onNeon({ client: new NeonPool({ connectionString, max: 1 }) }),
+  'postgres.js': (url: string) => onPostgresJs({ client: postgres(url, { max: 1 }) }),
+}
+
+describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle on %s", (_, open) => {
+  let own: ReturnType<typeof drivers.pg>
+  beforeAll(() => void (own = open(database.url) as never))
+  afterAll(() => own.$client.end())
+
+  it('refuses the write of a branch that goes on after another one has failed', async () => {
+    let branch!: Promise<unknown>
+    const failing = own.transaction((tx) => {
+      const bad = insert(tx).then(() => Promise.reject(undo))
+      branch = insert(tx).then(() => publish(tx))
+      return Promise.all([bad, branch])
+    })
+    await expect(failing).rejects.toBe(undo)
+    await expect(branch).rejects.toThrow(ended)
+    expect(await stored()).toEqual({ rows: 0, events: 0 })
+  })
+
+  it('commits the writes of branches that all succeed', async () => {
+    await own.transaction((tx) => Promise.all([1, 2].map(() => insert(tx).then(() => publish(tx)))))
+    expect([await stored(), logged]).toEqual([{ rows: 2, events: 2 }, []])
+  })
+
+  it('rolls back writes that nobody awaits', async () => {
+    const writes: Promise<unknown>[] = []
+    const failing = own.transaction((tx) => {
+      writes.push(publishSlowly(tx), store.queue(name).send({ data: 1 }, { tx }))
+      return tx.rollback()
+    })
+    await expect(failing).rejects.toThrow('Rollback')
+    await Promise.allSettled(writes)
+    expect(await stored()).toEqual({ rows: 0, events: 0 })
+    expect((await store.queue(name).claim()).messages).toEqual([])
+  })
+
+  it('commits a write that nobody awaits with its rows', async () => {
+    await own.transaction(async (tx) => {
+      await insert(tx)
+      void publishSlowly(tx)
+    })
+    expect([await stored(), logged]).toEqual([{ rows: 1, events: 1 }, []])
+  })
+
+  it('fails if a write that nobody awaits fails after its function has returned', async () => {
+    await store.stream(name).publish({ type: 'other', data: 1 }, { idempotencyKey: 'k' })
+    const failing = own.transaction(async (tx) => {
+      await insert(tx)
+      void publishSlowly(tx)
+    })
+    await expect(failing).rejects.toMatchObject({ code: 'IDEMPOTENCY_CONFLICT' })
+    expect(await stored()).toEqual({ rows: 0, events: 1 })
+  })
+
+  it('commits if its function has caught the error of a write', async () => {
+    await own.transaction(async (tx) => {
+      await insert(tx)
+      await expect(store.stream(name).publish({ type: '', data: 1 }, { tx })).rejects.toThrow('type')
+    })
+    expect(await stored()).toEqual({ rows: 1, events: 0 })
+  })
+
+  it("keeps a late write out of the connection's next transaction, and logs it", async () => {
+    const [outer, inner] = await own.transaction(async (tx) => [tx, await tx.transaction(async (one) => one)])
+    await own.transaction(async () => {
+      // a rejection that nobody handles would fail this test
+      void publish(outer!)
+      await expect(publish(inner!)).rejects.toThrow(ended)
+    })
+    expect([await stored(), logged.length]).toEqual([{ rows: 0, events: 0 }, 2])
+  })
+
+  it('keeps the writes of a savepoint that rolls back out of the rest', async () => {
+    await own.transaction(async (tx) => {
+      let undone!: DrizzlePg
+      const failing = tx.transaction(async (inner) => {
+        void publishSlowly((undone = inner))
+        throw undo
+      })
+      await expect(failing).rejects.toBe(undo)
+      await expect(publish(undone)).rejects.toThrow(ended)
+      await insert(tx)
+      await publish(tx)
+    })
+    expect(await stored()).toEqual({ rows: 1, events: 1 })
+  })
+
+  it('leaves a write with the whole database alone', async () => {
+    await own.transaction(publish)
+    await publish(own)
+    expect(await stored()).toEqual({ rows: 0, events: 2 })
+  })
+})
