@@ -326,7 +326,7 @@ function assertOptions(options: AppOptions): void {
   if (db !== undefined && db?.capabilities === undefined)
     throw invalidInput(
       'db',
-      'must come from a driver of Millrace, such as `createNodePostgresDb({ drizzle })`',
+      'must come from a driver of Millrace, such as `createNodePostgresDb({ drizzle })` from millrace/node-postgres',
     )
   if (db !== undefined && databaseUrl !== undefined)
     throw invalidInput('db', 'cannot be combined with databaseUrl')

@@ -6,7 +6,7 @@ import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/wat
 import type { TellingDb } from './after-commit.ts'
 import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
-import { assertJoined, besideTransaction } from './open-transaction.ts'
+import { assertJoined, assertNoBareTx, besideTransaction } from './open-transaction.ts'
 import { noteCall } from './part-of-batch.ts'
 import type { Db, TxOption } from './port.ts'
 import { transactionEnded } from './transaction-ended.ts'
@@ -181,11 +181,13 @@ async function make<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
+  let options = optionsOf(call, given)
+  // first, because its fields would count as unknown options
+  if (options?.tx === undefined) assertNoBareTx(options)
   if (call.takes !== undefined) assertArguments(call.takes, given)
   const opened = path.open()
   const { db, telling } = opened
   const { wakes } = call
-  let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
   if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)
     assertJoined(db.drizzle, options)

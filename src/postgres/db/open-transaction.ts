@@ -54,6 +54,12 @@ export function isInsideTransaction(database: DrizzlePg): boolean {
   return false
 }
 
+/** @throws INVALID_INPUT if a transaction stands in place of the options */
+export function assertNoBareTx(options: TxOption | undefined): void {
+  if (options !== undefined && isTransaction(options))
+    throw invalidInput('tx', 'must be passed in an object: `{ tx }`')
+}
+
 /**
  * Throws for a call without `{ tx }` inside a batch or a transaction: it would commit on its own, even if the
  * transaction rolls back. Functions that may wait for others before they use the database have to call this first.
@@ -64,9 +70,10 @@ export function assertJoined(database: DrizzlePg, options: TxOption | undefined)
   assertPartOfBatch(options)
   if (options?.tx !== undefined) {
     assertTransaction(options.tx)
-  } else if (isTransaction(options)) {
-    throw invalidInput('tx', 'must be passed in an object: `{ tx }`')
-  } else if (isInsideTransaction(database) && !context.get()?.isBeside) {
+    return
+  }
+  assertNoBareTx(options)
+  if (isInsideTransaction(database) && !context.get()?.isBeside) {
     throw invalidInput(
       'tx',
       'is missing: inside `transaction`, pass `{ tx }` to every call. To make one on its own, pass `{ tx: false }`. If it takes no `tx`, call it before or after the transaction',
