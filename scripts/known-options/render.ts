@@ -11,10 +11,10 @@ export function renderOptions({ functions, handles }: KnownOptions): string {
   const roots = Object.entries<Node>({ ...Object.assign({}, ...Object.values(functions)), ...handles })
   const uses = new Map<string, number>()
   function count(node: Node): void {
-    if (typeof node !== 'object') return
+    if (node === 1) return
     const key = JSON.stringify(node)
     uses.set(key, (uses.get(key) ?? 0) + 1)
-    if (uses.get(key) === 1) Object.values(node).forEach(count)
+    if (typeof node === 'object' && uses.get(key) === 1) Object.values(node).forEach(count)
   }
   for (const [, root] of roots) Object.values(root).forEach(count)
 
@@ -23,16 +23,17 @@ export function renderOptions({ functions, handles }: KnownOptions): string {
   /** @param name for a constant, if it needs one: its first use */
   function textOf(node: Node, name: string, isField: boolean): string {
     const key = JSON.stringify(node)
-    if (typeof node !== 'object') return key
+    if (node === 1) return key
     if (uses.get(key) === 1) return literalOf(node, name, isField)
     if (!names.has(key)) {
-      const type = isField ? 'Fields' : typeOf(node)
+      const type = typeof node === 'string' ? 'string' : isField ? 'Fields' : typeOf(node)
       lines.push(`const ${name}: ${type} = ${literalOf(node, name, isField)}`)
       names.set(key, name)
     }
     return names.get(key)!
   }
-  function literalOf(node: object, name: string, isField: boolean): string {
+  function literalOf(node: string | object, name: string, isField: boolean): string {
+    if (typeof node === 'string') return JSON.stringify(node)
     if (Array.isArray(node)) return `[${node.map((one, at) => textOf(one, `${name}${at}`, true)).join(', ')}]`
     const members = Object.entries(node).map(([key, one]) => {
       const isWord = /^\w+$/.test(key)

@@ -17,11 +17,12 @@ export const ofCreateNodePostgresDb: KnownArguments = [{ allowExitOnIdle: 1, app
 
 export const ofCreatePostgresJsDb: KnownArguments = [{ ca: 1, directUrl: 1, drizzle: 1, environment: 1, schema: 1, sql: 1, '=': "environment gateway url" }]
 
-export const ofCreateNodeNeonWsDb: KnownArguments = [{ applicationName: 1, directUrl: 1, drizzle: 1, environment: 1, gateway: 1, maxConnections: 1, pool: 1, schema: 1, url: 1, '=': "environment ca" }]
+const createNodeNeonWsDbTakes0Itself: string = "environment ca"
+export const ofCreateNodeNeonWsDb: KnownArguments = [{ applicationName: 1, directUrl: 1, drizzle: 1, environment: 1, gateway: 1, maxConnections: 1, pool: 1, schema: 1, url: 1, '=': createNodeNeonWsDbTakes0Itself }]
 
-export const ofCreateNeonHttpDb: KnownArguments = [{ drizzle: 1, environment: 1, gateway: 1, schema: 1, url: 1, '=': "environment ca" }]
+export const ofCreateNeonHttpDb: KnownArguments = [{ drizzle: 1, environment: 1, gateway: 1, schema: 1, url: 1, '=': createNodeNeonWsDbTakes0Itself }]
 
-export const ofCreateNeonFetchDb: KnownArguments = [{ environment: 1, gateway: 1, schema: 1, url: 1, '=': "environment ca" }]
+export const ofCreateNeonFetchDb: KnownArguments = [{ environment: 1, gateway: 1, schema: 1, url: 1, '=': createNodeNeonWsDbTakes0Itself }]
 
 export const ofCreatePgliteDb: KnownArguments = [{ dataDir: 1, drizzle: 1, environment: 1, pglite: 1, schema: 1, '=': "environment ca gateway url" }]
 
@@ -57,11 +58,12 @@ export const ofCreateClient: KnownArguments = [{ fetch: 1, key: 1, timeoutMs: 1,
 
 export const ofFollowRun: KnownArguments = [{ isResumed: 1, onChange: 1, onChunk: 1, onError: 1, onOutput: 1, onRestart: 1, token: 1, url: 1 }]
 
-export const ofFollowStream: KnownArguments = [{ after: 1, onConnected: 1, onEvent: 1, onPosition: 1, stream: 1, token: 1, types: 1, url: 1, whileHidden: 1, tenant: "create the token for the tenant" }]
+const followStreamTakes0Tenant: string = "create the token for the tenant"
+export const ofFollowStream: KnownArguments = [{ after: 1, onConnected: 1, onEvent: 1, onPosition: 1, stream: 1, token: 1, types: 1, url: 1, whileHidden: 1, tenant: followStreamTakes0Tenant }]
 
 export const ofUseRun: KnownArguments = [{ token: 1, url: 1 }]
 
-export const ofUseStream: KnownArguments = [{ after: 1, stream: 1, token: 1, types: 1, url: 1, whileHidden: 1, tenant: "create the token for the tenant" }]
+export const ofUseStream: KnownArguments = [{ after: 1, stream: 1, token: 1, types: 1, url: 1, whileHidden: 1, tenant: followStreamTakes0Tenant }]
 
 export const ofAnswerChallenge: KnownArguments = [{ endpointId: 1, headers: 1, secret: 1, secrets: 1, '=': "body body now payload status toleranceSeconds url" }]
 
@@ -83,11 +85,15 @@ const storeTakesStreamPublish0: Fields = { data: 1, headers: 1, key: 1, tenant: 
 const storeTakesStreamPublish: KnownArguments = [storeTakesStreamPublish0, { idempotencyKey: 1, traceparent: 1, tx: 1 }]
 const storeTakesStreamRead: KnownArguments = [{ after: 1, limit: 1, tenant: 1, types: 1 }, storeTakesStreamConsumerOffset0]
 const storeTakesStreamSearch: KnownArguments = [{ before: 1, key: 1, limit: 1, search: 1, tenant: 1, types: 1 }]
-const storeTakesStreamTrim: KnownArguments = [1, { tx: 1, tenant: "trim deletes the events of all tenants" }]
-const storeTakesStreamErase: KnownArguments = [1, { budgetMs: 1, signal: 1, tenant: "erase deletes these events, whoever they belong to" }]
+const storeTakesStreamTrim1Tenant: string = "trim deletes the events of all tenants"
+const storeTakesStreamTrim: KnownArguments = [1, { tx: 1, tenant: storeTakesStreamTrim1Tenant }]
+const storeTakesStreamErase1Tenant: string = "erase deletes these events, whoever they belong to"
+const storeTakesStreamErase: KnownArguments = [1, { budgetMs: 1, signal: 1, tenant: storeTakesStreamErase1Tenant }]
 const storeTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesStreamConsumerOffset0]
 const storeTakesWebhooksCreate0Auth: Fields = { audience: 1, clientAuth: 1, clientId: 1, clientSecret: 1, password: 1, scope: 1, tokenUrl: 1, type: 1, username: 1 }
-const storeTakesWebhooksCreate1: Fields = { tx: 1, idempotencyKey: "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`" }
+const storeTakesWebhooksCreate1IdempotencyKey: string = "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`"
+const storeTakesWebhooksCreate1: Fields = { tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }
+const storeTakesWebhooksImport2Tenant: string = "give it to each endpoint"
 const storeTakesWebhooksTest: KnownArguments = [1, { signal: 1, type: 1 }]
 const storeTakesWebhooksChallenge1: Fields = { signal: 1 }
 const storeTakesWebhooksChallenge: KnownArguments = [1, storeTakesWebhooksChallenge1]
@@ -101,9 +107,10 @@ const storeTakesQueueSend0: Fields = { at: 1, backoff: storeTakesQueueSend0Backo
 const storeTakesQueueSend1: Fields = { traceparent: 1, tx: 1 }
 const storeTakesQueueSend: KnownArguments = [storeTakesQueueSend0, storeTakesQueueSend1]
 const storeTakesQueueClaim: KnownArguments = [{ leaseMs: 1, limit: 1, signal: 1, types: 1, waitMs: 1 }]
-const storeTakesQueueAck0: Fields = { id: 1, lease: 1, '=': "attempt,dataText attempt data dataText headers key lastError leaseMs maxAttempts priority sentAt type" }
+const storeTakesQueueAck0Itself: string = "attempt,dataText attempt data dataText headers key lastError leaseMs maxAttempts priority sentAt type"
+const storeTakesQueueAck0: Fields = { id: 1, lease: 1, '=': storeTakesQueueAck0Itself }
 const storeTakesQueueAck: KnownArguments = [storeTakesQueueAck0, storeTakesStreamConsumerOffset0]
-const storeTakesQueueFail0: Fields = { id: 1, lease: 1, reason: 1, '=': "attempt,dataText attempt data dataText headers key lastError leaseMs maxAttempts priority sentAt type" }
+const storeTakesQueueFail0: Fields = { id: 1, lease: 1, reason: 1, '=': storeTakesQueueAck0Itself }
 const storeTakesQueueConfigure0KeyRateLimit: Fields = { perMs: 1, starts: 1, '|': 1 }
 const storeTakesQueueConfigure0KeyStartLimit: Fields = { perMs: 1, starts: 1 }
 const storeTakesQueueFailure: KnownArguments = []
@@ -142,7 +149,7 @@ export const ofStore: KnownCalls = {
   },
   webhooks: {
     create: [{ allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, format: 1, from: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, ordering: 1, paused: 1, rateLimit: 1, scheduleMs: 1, secret: 1, secretHeaders: 1, signature: 1, stream: 1, tenant: 1, timeoutMs: 1, types: 1, url: 1 }, storeTakesWebhooksCreate1],
-    import: [1, 1, { dryRun: 1, tx: 1, tenant: "give it to each endpoint" }],
+    import: [1, 1, { dryRun: 1, tx: 1, tenant: storeTakesWebhooksImport2Tenant }],
     list: [{ agents: 1, cursor: 1, failing: 1, limit: 1, problem: 1, stream: 1, tenant: 1 }],
     get: [1, { countTo: 1, tx: 1 }],
     update: [1, { allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, rateLimit: 1, scheduleMs: 1, secretHeaders: 1, timeoutMs: 1, types: 1, url: 1 }, storeTakesStreamConsumerOffset0],
@@ -151,7 +158,7 @@ export const ofStore: KnownCalls = {
     resume: [1, { skipWaiting: 1, tx: 1 }],
     test: storeTakesWebhooksTest,
     challenge: storeTakesWebhooksChallenge,
-    rotateSecret: [1, { overlapMs: 1, secret: 1, tx: 1, idempotencyKey: "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`" }],
+    rotateSecret: [1, { overlapMs: 1, secret: 1, tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }],
     seek: [1, storeTakesWebhooksSeek1, storeTakesStreamConsumerOffset0],
     stopResend: storeTakesStreamConsumerSeek,
     recover: storeTakesStreamConsumerSeek,
@@ -193,7 +200,7 @@ export const ofStore: KnownCalls = {
     claim: storeTakesQueueClaim,
     ack: storeTakesQueueAck,
     giveBack: storeTakesQueueAck,
-    retry: [{ atLeastMs: 1, delayMs: 1, error: 1, id: 1, lease: 1, '=': "attempt,dataText attempt data dataText headers key lastError leaseMs maxAttempts priority sentAt type" }, storeTakesStreamConsumerOffset0],
+    retry: [{ atLeastMs: 1, delayMs: 1, error: 1, id: 1, lease: 1, '=': storeTakesQueueAck0Itself }, storeTakesStreamConsumerOffset0],
     extend: [storeTakesQueueAck0, { leaseMs: 1, tx: 1 }],
     fail: [storeTakesQueueFail0, storeTakesStreamConsumerOffset0],
     work: {
@@ -213,7 +220,7 @@ export const ofStore: KnownCalls = {
   queues: [{ after: 1, limit: 1, plain: 1, tx: 1 }],
   topic: {
     '()': storeTakesStreamConsumerItself,
-    publish: [storeTakesQueueSend0, { traceparent: 1, tx: 1, idempotencyKey: "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`" }],
+    publish: [storeTakesQueueSend0, { traceparent: 1, tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }],
     bind: storeTakesStreamConsumerSeek,
     unbind: storeTakesStreamConsumerSeek,
     queues: storeTakesStreamConsumerOffset,
@@ -377,8 +384,8 @@ export const ofClient: KnownCalls = {
     info: clientTakesStreamHead,
     configure: storeTakesWebhooksChallenge,
     openToAgents: storeTakesWebhooksChallenge,
-    trim: [1, { signal: 1, tenant: "trim deletes the events of all tenants" }],
-    erase: [1, { signal: 1, tenant: "erase deletes these events, whoever they belong to" }],
+    trim: [1, { signal: 1, tenant: storeTakesStreamTrim1Tenant }],
+    erase: [1, { signal: 1, tenant: storeTakesStreamErase1Tenant }],
     consumer: {
       '()': storeTakesStreamConsumerItself,
       offset: clientTakesStreamHead,
@@ -399,7 +406,7 @@ export const ofClient: KnownCalls = {
   },
   webhooks: {
     create: clientTakesWebhooksCreate,
-    import: [1, 1, { dryRun: 1, signal: 1, tenant: "give it to each endpoint" }],
+    import: [1, 1, { dryRun: 1, signal: 1, tenant: storeTakesWebhooksImport2Tenant }],
     list: storeTakesStreamConsumerItself,
     get: [1, { countTo: 1, signal: 1 }],
     update: clientTakesEventTypesRemove,
@@ -472,7 +479,7 @@ export const ofClient: KnownCalls = {
     peek: [1, { limit: 1, signal: 1 }],
     ack: clientTakesQueueAck,
     giveBack: clientTakesQueueAck,
-    retry: [{ delayMs: 1, error: 1, id: 1, lease: 1, '=': "attempt,dataText attempt data dataText headers key lastError leaseMs maxAttempts priority sentAt type" }, storeTakesWebhooksChallenge1],
+    retry: [{ delayMs: 1, error: 1, id: 1, lease: 1, '=': storeTakesQueueAck0Itself }, storeTakesWebhooksChallenge1],
     extend: [storeTakesQueueAck0, { leaseMs: 1, signal: 1 }],
     fail: [storeTakesQueueFail0, storeTakesWebhooksChallenge1],
     stats: clientTakesStreamHead,
