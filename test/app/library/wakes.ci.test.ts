@@ -301,7 +301,8 @@ it.each(['ack', 'giveBack', 'retry', 'fail'] as const)(
   async (call) => {
     const queue = store.queue(call)
     await queue.send(event)
-    const held = (await queue.claim()).messages.map((message) => ({ ...message, reason: 'no' }))
+    const more = call === 'fail' ? { reason: 'no' } : {}
+    const held = (await queue.claim()).messages.map((message) => ({ ...message, ...more }))
     delivered.length = 0
     expect(await queue[call](held)).toHaveLength(1)
     expect(delivered).toEqual([])

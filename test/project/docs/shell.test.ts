@@ -31,15 +31,13 @@ function parse(program: Command, call: string[]): void {
 describe('the documentation', () => {
   it('calls the command line as it is', () => {
     const output = { write() {}, isTTY: false, columns: 80 }
-    const program = createProgram({
-      io: { stdout: output, stderr: output, env: {} } as unknown as Io,
-      exitCode: 0,
-    })
+    const io = { stdout: output, stderr: output, env: {} } as unknown as Io
     const blocks = pagesWithCode().flatMap(blocksOf)
     const shell = blocks.filter(({ language }) => language === 'sh')
     const calls = callsIn(shell, 'npx').filter(([name]) => name === 'millrace')
     expect(calls.length).toBeGreaterThan(20)
-    for (const [, ...call] of calls) parse(program, call)
+    // a program remembers the options that it has parsed
+    for (const [, ...call] of calls) parse(createProgram({ io, exitCode: 0 }), call)
   })
 
   it('names every setting, and none that there is not', () => {
