@@ -5,6 +5,7 @@ import { checksum } from '../../base/json/checksum.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { mistakeOf } from '../../base/json/schema-mistake.ts'
+import { Serialized } from '../../base/json/serialized.ts'
 import type { Mistake } from '../../base/json/validation/check.ts'
 import type { StandardSchema } from '../../base/json/standard-schema.ts'
 import { checkedHeader } from '../../work/queues/run-headers.ts'
@@ -18,27 +19,34 @@ export interface WithData {
 /** A schema's output, or why it has rejected the data. */
 type Checked = { data: unknown } | Mistake
 
-/** Returns the event or message with the schema's output as its data. */
+/** Returns the event or message with the schema's output as its data, which is serialized. */
 export async function checkWritten<Item extends WithData>(
   schema: StandardSchema,
   item: Item,
   refuse: (mistake: Mistake) => Error,
 ): Promise<Item> {
-  const checked = await validate(schema, item.data)
-  if ('problem' in checked) throw refuse(checked)
-  const { data } = checked
-  const headers = item.headers ?? {}
+  const written = { ...item }
+  const headers = isObject(item.headers ?? {}) ? { ...item.headers } : undefined
+  const validating = schema['~standard'].validate(item.data)
+  // no `await` without need: the output can share objects with the input, which the caller may change next
+  const result = 'then' in validating ? await validating : validating
+  if (result.issues) throw refuse(mistakeOf(result.issues))
   // the write reports headers that aren't an object
-  if (!isObject(headers)) return item
-  return { ...item, data: data ?? null, headers: { ...headers, [checkedHeader]: stampOf(data) } }
+  if (headers === undefined) return written
+  const text = textOf(result.value)
+  return {
+    ...written,
+    data: new Serialized(text || 'null'),
+    headers: { ...headers, [checkedHeader]: checksum(text) },
+  }
 }
 
 /** Returns the data for a handler, which is the same whether the app or somebody else has written it. */
 export async function checkArrived(schema: StandardSchema, { data, headers }: WithData): Promise<Checked> {
   const stamp = headers?.[checkedHeader]
-  // unlike `stampOf`, this refuses nothing: `1e999` is for the schema to judge
+  // unlike `textOf`, this refuses nothing: `1e999` is for the schema to judge
   if (stamp === checksum(JSON.stringify(data) ?? '')) return { data }
-  if (data === null && stamp === stampOf(undefined)) return { data: undefined }
+  if (data === null && stamp === checksum(textOf(undefined))) return { data: undefined }
   let checked = await validate(schema, data)
   // JSON has no other way to say "no data", as a cron does
   if ('problem' in checked && data === null) checked = await validate(schema, undefined)
@@ -71,7 +79,7 @@ async function validate(schema: StandardSchema, data: unknown): Promise<Checked>
   return result.issues ? mistakeOf(result.issues) : { data: result.value }
 }
 
-/** A checksum, so that the header doesn't count for data that was edited, or that it was copied to. */
-function stampOf(data: unknown): string {
-  return checksum(data === undefined ? '' : jsonTextOf(data, 'data'))
+/** The header has a checksum of this, so that it doesn't count for data that was edited, or that it was copied to. */
+function textOf(data: unknown): string {
+  return data === undefined ? '' : jsonTextOf(data, 'data')
 }

@@ -56,7 +56,8 @@ function sendCallsOf(job: DeclaredJob): Calls<Sends> {
     if (!Array.isArray(runs) || runs.some((run) => !isObject(run) || !('data' in run)))
       throw invalidInput('runs', 'must be a list of objects with data: `[{ data }]`')
     const messages = runs.map((run, index) => messageOf(job, run, runs.length > 1 ? `[${index}].` : ''))
-    return [await Promise.all(messages), options]
+    const copy = { ...options }
+    return [await Promise.all(messages), copy]
   }
   return {
     send: { options: 1, wakes: 'queues', prepare: send },

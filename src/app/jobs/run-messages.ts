@@ -1,3 +1,4 @@
+import { withSerializedData } from '../../base/json/serialized.ts'
 import type { ServedJob } from '../../server/http/context.ts'
 import { withJobDefaults } from '../../work/queues/send-arguments.ts'
 import { assertOneAttempt } from '../../work/steps/at-most-once.ts'
@@ -20,7 +21,7 @@ export async function messageOf(
   warnings?.checkSent?.(run)
   const message = withAlertMark(withJobDefaults(declaration, run))
   if (declaration.atMostOnce) assertOneAttempt(message.maxAttempts, `${at}maxAttempts`)
-  if (input === undefined) return { ...message, data: run.data ?? null }
+  if (input === undefined) return withSerializedData({ ...message, data: run.data ?? null })
   return checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))
 }
 

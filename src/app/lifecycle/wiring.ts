@@ -64,8 +64,8 @@ export class Wiring {
       writes: setup.writes,
       open: () => this.open(),
       waitUntil: (work) => this.host().waitUntil?.(work),
-      afterDeclaring: (connections, options, call) =>
-        this.#isWarm(connections) ? call() : connections.afterDeclaring(options, call),
+      hasDeclared: (connections) => this.#isWarm(connections),
+      afterDeclaring: (connections, options, call) => connections.afterDeclaring(options, call),
     }
   }
 

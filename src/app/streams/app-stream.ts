@@ -26,6 +26,7 @@ import type { AppStream, EventSelection } from './stream-types.ts'
 import { ofAppStream } from '../../base/errors/known-options.ts'
 import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { parseData } from '../../base/json/parse-data.ts'
+import { withSerializedData } from '../../base/json/serialized.ts'
 
 type Handle = StreamHandle<EventMap>
 
@@ -69,20 +70,22 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
 }
 
 function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
-  const publishing = (options?: PublishOptions): PublishOptions | undefined =>
-    declared.events === undefined ? options : alreadyChecked(options)
+  const publishing = (options?: PublishOptions): PublishOptions =>
+    declared.events === undefined ? { ...options } : alreadyChecked(options)
   const byHand = publishingByHand(runtime, declared)
   async function publish(
     ...[event, options]: Parameters<Handle['publish']>
   ): Promise<Parameters<Handle['publish']>> {
-    return [byHand(await checkEvent(declared, withAlertMark(event))), publishing(options)]
+    const copy = publishing(options)
+    return [byHand(await checkEvent(declared, withAlertMark(event))), copy]
   }
   async function publishMany(
     ...[events, options]: Parameters<Handle['publishMany']>
   ): Promise<Parameters<Handle['publishMany']>> {
     assertEvents(events)
     const checks = events.map((event, index) => checkEvent(declared, withAlertMark(event), index))
-    return [(await Promise.all(checks)).map(byHand), publishing(options)]
+    const copy = publishing(options)
+    return [(await Promise.all(checks)).map(byHand), copy]
   }
   return {
     ...streamCalls,
@@ -119,7 +122,7 @@ async function checkEvent(
   event: EventOf<EventMap>,
   index?: number,
 ): Promise<EventOf<EventMap>> {
-  if (declared.events === undefined) return event
+  if (declared.events === undefined) return withSerializedData(event)
   const at = index === undefined ? '' : `[${index}].`
   assertEvent(event, at)
   const { type } = event

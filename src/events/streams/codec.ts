@@ -2,6 +2,7 @@ import { describeError } from '../../base/errors/describe-error.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { Serialized } from '../../base/json/serialized.ts'
 import type { StoredEvent } from './event.ts'
 
 /** Turns the data of a stream's events into JSON text, and back. */
@@ -23,6 +24,7 @@ export const jsonCodec: Codec = {
  * @throws CODEC_FAILED with the codec's error as its cause
  */
 export function encodeWith(codec: Codec, data: unknown, type: string): string {
+  if (data instanceof Serialized) return data.text
   try {
     const text: unknown = codec.encode(data, type)
     if (typeof text !== 'string') throw new TypeError('encode returned no text')

@@ -4,6 +4,7 @@ import { type KnownCalls, type KnownArguments, assertArguments } from '../../bas
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
 import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
+import { copyArguments } from './copy-arguments.ts'
 import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
 import { assertJoined, assertNoBareTx, besideTransaction } from './open-transaction.ts'
@@ -62,6 +63,8 @@ export interface Target {
 export interface CallPath<Opened extends Target> extends HoldParts {
   /** It is asked at each call. */
   open(): Opened
+  /** False: the call has to pass `afterDeclaring`. */
+  hasDeclared?(opened: Opened): boolean
   afterDeclaring?<T>(opened: Opened, options: TxOption | undefined, call: () => Promise<T>): Promise<T>
   /** What `close` has to know. */
   writes?: Writes
@@ -149,8 +152,10 @@ function enter<Opened extends Target>(
   const refused = refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)
   const copy = { ...options }
+  // a held call starts later
+  const kept = tx === false ? given : copyArguments(given)
   const startIn = (own: Transaction | undefined): Promise<unknown> =>
-    refused ?? start(path, call, methodOf, given.with(call.options!, { ...copy, tx: own }))
+    refused ?? start(path, call, methodOf, kept.with(call.options!, { ...copy, tx: own }))
   // the handles never see `false`
   if (tx === false) return refused ?? besideTransaction(() => startIn(undefined))
   return hold(name, tx, startIn, path)
@@ -191,15 +196,17 @@ async function make<Opened extends Target>(
   // after an `await`, nobody could tell that the call came from a batch
   if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)
     assertJoined(db.drizzle, options)
-  const prepared = call.prepare === undefined ? given : await call.prepare(...(given as never[]))
+  const mustWait = !call.skipsDeclarations && path.hasDeclared?.(opened) === false
+  let prepared = given
+  if (call.prepare !== undefined) prepared = await call.prepare(...(given as never[]))
+  else if (mustWait && wakes !== undefined) prepared = copyArguments(given)
   options = optionsOf(call, prepared)
   const run = (): Promise<unknown> => methodOf(opened)(...prepared)
   const runAndWake =
     telling === undefined || wakes === undefined || wakes === 'nobody'
       ? run
       : () => telling.write(options, run, wakes)
-  if (call.skipsDeclarations || path.afterDeclaring === undefined) return runAndWake()
-  return path.afterDeclaring(opened, options, runAndWake)
+  return mustWait ? path.afterDeclaring!(opened, options, runAndWake) : runAndWake()
 }
 
 function optionsOf({ options }: Call, given: unknown[]): TxOption | undefined {

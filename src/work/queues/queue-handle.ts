@@ -4,6 +4,7 @@ import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { ConfiguredQueue, QueueChange } from '../../base/api/queue.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { Serialized } from '../../base/json/serialized.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import { claimOrWait, type ClaimWaitParts, type WaitingClaimOptions } from './claim-or-wait.ts'
@@ -277,6 +278,7 @@ function encode<Given extends { data?: unknown }>(
   if (typeof message !== 'object' || message === null || Array.isArray(message))
     throw invalidInput(index === null ? 'message' : `[${index}]`, 'must be an object with data')
   const { data, ...rest } = message
+  if (data instanceof Serialized) return { ...rest, dataText: data.text }
   return { ...rest, dataText: jsonTextOf(data, index === null ? 'data' : `[${index}].data`) }
 }
 

@@ -1,5 +1,6 @@
 // The app begins these transactions itself, so Millrace has no loan that watches them.
 import { randomUUID } from 'node:crypto'
+import { createRequire } from 'node:module'
 import { Pool as NeonPool } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle as onNeon } from 'drizzle-orm/neon-serverless'
@@ -7,7 +8,7 @@ import { drizzle as onPg } from 'drizzle-orm/node-postgres'
 import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
 import pg from 'pg'
 import postgres from 'postgres'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import type { Millrace } from '../../../src/millrace.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db, DrizzlePg } from '../../../src/postgres/db/port.ts'
@@ -152,4 +153,12 @@ describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle
     await publish(own)
     expect(await stored()).toEqual({ rows: 0, events: 2 })
   })
+})
+
+it("Q3: watches Drizzle's CommonJS build from its first write on", async () => {
+  const own = createRequire(import.meta.url)('drizzle-orm/node-postgres').drizzle(database.url)
+  onTestFinished(() => own.$client.end())
+  await own.transaction(publish)
+  await expect(publish(await own.transaction(async (tx: DrizzlePg) => tx))).rejects.toThrow(ended)
+  expect(await stored()).toEqual({ rows: 0, events: 1 })
 })
