@@ -29,6 +29,7 @@ describe.each(extent(slowVersions.slice(-1), slowVersions))('%j', { timeout }, (
   it('Q3: pass the contracts of transactions and drivers', async () => {
     const printed = await project.runContract([
       'test/postgres/orms/transactions.ci.test.ts',
+      'test/postgres/orms/late-writes.ci.test.ts',
       'test/postgres/orms/app.test.ts',
       'test/postgres/orms/drizzle-batch.ci.test.ts',
       'test/postgres/orms/neon-steps.ci.test.ts',
