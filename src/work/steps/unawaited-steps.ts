@@ -9,7 +9,10 @@ interface Started {
 
 const comments = /\s(?:\/\/.*|\/\*[^]*?\*\/)/g
 /** `forEach(async …)` and `forEach((order) => ship(step, order))`, which both drop a promise. */
-const asyncForEach = /\.forEach\(\s*(?:async\b|\(?[\w, ]*\)?\s*=>\s*\w+\([^()]*\bstep\b)/
+const asyncForEach =
+  /\.forEach\(\s*(?:async\b|(?!\(?\s*step\b)\(?[\w, ]*\)?\s*=>\s*\w+\([^()]*(?<![.'"])\bstep\b)/
+/** In a handler with a race, an open branch may be its loser. */
+const racing = /\bPromise\.(?:race|any)\b/
 /** The words with which a function can get past a failure. */
 const catching = /\b(?:catch|then|allSettled|any|race)\b/
 
@@ -49,7 +52,8 @@ export class UnawaitedSteps<Step extends Started> {
   noteReturn(open: Iterable<Step>, handler: unknown): Step | undefined {
     const steps = [...open]
     const waiting = steps.find(({ promise }) => promise.isAwaited && promise.isResultAwaited)
-    if (waiting !== undefined && asyncForEach.test(textOf(handler))) return waiting
+    const text = waiting === undefined ? '' : textOf(handler)
+    if (asyncForEach.test(text) && !racing.test(text)) return waiting
     for (const step of [...this.#failed, ...steps]) {
       const { plan, promise } = step
       const isNew = step.stretch === this.stretch

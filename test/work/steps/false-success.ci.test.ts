@@ -135,6 +135,14 @@ const correct = {
     },
     1,
   ],
+  'a race of functions beside forEach': [
+    ({ step }) => {
+      orders.forEach(async () => await pause(1))
+      const loser = async () => (await step.sleep('loses', day), await step.run('late', () => 2))
+      return Promise.race([loser(), step.run('wins', () => 1)])
+    },
+    1,
+  ],
   'a timeout in a field': [() => ({ error: new DOMException('slow', 'TimeoutError') }), { error: {} }],
   'a failure that is ignored on purpose': [({ step }) => (step.run('try', down).catch(() => {}), 1), 1],
   'a step that succeeds unseen': [({ step }) => (void step.run('note', () => {}), 1), 1],
