@@ -2,13 +2,14 @@
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
 import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
+import { lending } from './adapters/lend.ts'
 import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
 import { copyArguments } from './copy-arguments.ts'
 import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
 import { assertJoined, assertNoBareTx, besideTransaction } from './open-transaction.ts'
-import { noteCall } from './part-of-batch.ts'
+import { batchInMaking } from './part-of-batch.ts'
 import type { Db, TxOption } from './port.ts'
 import { transactionEnded } from './transaction-ended.ts'
 
@@ -149,7 +150,9 @@ function enter<Opened extends Target>(
   const isWrite = call.wakes !== undefined
   const needsTx = isWrite && call.options !== undefined
   const db = (): Db => path.open().db
-  const refused = refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
+  const refused = lending.hasBegun
+    ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
+    : undefined
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)
   const copy = { ...options }
   // a held call starts later
@@ -170,7 +173,7 @@ function start<Opened extends Target>(
   const around = call.wakes === undefined ? [] : appTransactionsOf(optionsOf(call, given)?.tx)
   if (around.some(({ hasEnded }) => hasEnded)) return refusedLate(transactionEnded(), path.ports.log)
   const making = finishBeforeEnd(make(path, call, methodOf, given), around)
-  noteCall(making)
+  batchInMaking.calls?.push(making)
   if (call.wakes === undefined || path.writes === undefined) return making
   path.writes.hasAny = true
   const { pending } = path.writes

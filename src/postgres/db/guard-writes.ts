@@ -83,7 +83,9 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
 /** The answer to a call that comes after the end of its transaction. */
 export function refusedLate(err: MillraceError, log: Log): Promise<never> {
   // a log that publishes would be refused in turn, without end
-  outsideTransactions(() => log.error({ err }, 'A call came after its transaction had ended, and was refused'))
+  outsideTransactions(() =>
+    log.error({ err }, 'A call came after its transaction had ended, and was refused'),
+  )
   return reported(err)
 }
 

@@ -6,28 +6,24 @@ import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
  */
 const making = sharedByCopies('makingBatches', () => ({ count: 0 }))
 
-/** The calls that those batches have made. */
-const made: Promise<unknown>[] = []
+/** The calls that the innermost of those batches has made. Each call adds itself. */
+export const batchInMaking: { calls?: Promise<unknown>[] | undefined } = {}
 
 /** Lets a batch create its writes. Every call inside `work` has to be part of it. */
 export function whileMaking<T>(work: () => T): T {
-  const from = made.length
+  const outer = batchInMaking.calls
+  const calls = (batchInMaking.calls = [])
   making.count++
   try {
     return work()
   } catch (error) {
     // an item has thrown, so nobody gets the earlier calls, whose failures would end the process
-    void Promise.allSettled(made.slice(from))
+    void Promise.allSettled(calls)
     throw error
   } finally {
     making.count--
-    made.length = from
+    batchInMaking.calls = outer
   }
-}
-
-/** Tells {@link whileMaking} of a call. */
-export function noteCall(call: Promise<unknown>): void {
-  if (making.count > 0) made.push(call)
 }
 
 /** Whether the caller is one of a batch's writes. */

@@ -8,6 +8,9 @@ import { throughLoan } from './through-loan.ts'
 
 const scopes = new WeakMap<object, Scope>()
 
+/** A process that only publishes and sends never lends a transaction, so its calls skip the checks for that. */
+export const lending = { hasBegun: false }
+
 /** The scope of a `tx` that {@link lend} has handed out, or of one in its style. */
 export function scopeOf(tx: unknown): Scope | undefined {
   return scopes.get(keyOf(tx))
@@ -62,6 +65,7 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
   // a step without `db` gets a transaction of the store, which is lent already
   if (loanOf(tx)?.isClosed === false) return work(tx)
   if (owner?.hasEnded === true) throw transactionEnded()
+  lending.hasBegun = true
   const loan = new Loan(owner)
   const scope = new Scope(loan)
   const lent = throughLoan(tx, scope)

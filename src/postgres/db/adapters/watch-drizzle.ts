@@ -4,7 +4,7 @@ import { drizzle } from 'drizzle-orm/pg-proxy'
 import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
 import { drizzleKind, isSingleUse, isTransaction, type Transaction } from './clients.ts'
 import type { Foreign } from './foreign.ts'
-import { loanOf } from './lend.ts'
+import { lending, loanOf } from './lend.ts'
 
 /** A transaction or a savepoint that the app has begun. */
 export interface AppTransaction {
@@ -29,7 +29,7 @@ export function watchDrizzle(): void {
 
 /** The transaction of a `tx`, and those around it. None for other clients, and for a `tx` that its loan watches. */
 export function appTransactionsOf(tx: Transaction | false | undefined): AppTransaction[] {
-  if (!tx || drizzleKind(tx) === '' || loanOf(tx) !== undefined) return []
+  if (!tx || drizzleKind(tx) === '' || (lending.hasBegun && loanOf(tx) !== undefined)) return []
   const all: AppTransaction[] = []
   for (let one = transactions.get(tx); one !== undefined; one = one.outer) all.push(one)
   // the app has another copy of Drizzle, such as its CommonJS build
