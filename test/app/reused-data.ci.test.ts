@@ -73,6 +73,37 @@ describe.each(Object.entries(writes))('%s stores the data as it was at the call'
   })
 })
 
+describe.each([
+  ['without', {}],
+  ['with', { events: { placed: z.object({ n: z.number() }) } }],
+])('a stream %s schemas', (_, options) => {
+  it("keeps the fields that an event's class has as getters", async () => {
+    class Placed {
+      data = { n: 1 }
+      get type() {
+        return 'placed'
+      }
+      get key() {
+        return 'order-1'
+      }
+      get tenant() {
+        return 'acme'
+      }
+    }
+    const stream = apps.create().stream(`reused-${++count}`, options)
+    await stream.publish(new Placed())
+    expect((await stream.read()).events).toMatchObject([{ type: 'placed', key: 'order-1', tenant: 'acme' }])
+  })
+
+  it.each([new Headers({ a: 'b' }), new Map([['a', 'b']])])(
+    'refuses headers that it would empty: %o',
+    async (headers) => {
+      const stream = apps.create().stream(`reused-${++count}`, options)
+      await expect(stream.publish({ type: 'placed', data: { n: 1 }, headers })).rejects.toThrow('headers')
+    },
+  )
+})
+
 it('takes the options as they were at the call', async () => {
   const stream = apps.create().stream('reused-options')
   const options = { idempotencyKey: '' }

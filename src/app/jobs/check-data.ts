@@ -2,10 +2,8 @@
 // schema's output, which a second run could reject or change again, and notes that in a header.
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { checksum } from '../../base/json/checksum.ts'
-import { isObject } from '../../base/json/is-object.ts'
-import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { jsonTextOf, copyWritten, isRecord, Serialized } from '../../base/json/json-text-of.ts'
 import { mistakeOf } from '../../base/json/schema-mistake.ts'
-import { Serialized } from '../../base/json/serialized.ts'
 import type { Mistake } from '../../base/json/validation/check.ts'
 import type { StandardSchema } from '../../base/json/standard-schema.ts'
 import { checkedHeader } from '../../work/queues/run-headers.ts'
@@ -25,14 +23,14 @@ export async function checkWritten<Item extends WithData>(
   item: Item,
   refuse: (mistake: Mistake) => Error,
 ): Promise<Item> {
-  const written = { ...item }
-  const headers = isObject(item.headers ?? {}) ? { ...item.headers } : undefined
+  const written = copyWritten(item)
+  const headers = written.headers ?? {}
   const validating = schema['~standard'].validate(item.data)
   // no `await` without need: the output can share objects with the input, which the caller may change next
   const result = 'then' in validating ? await validating : validating
   if (result.issues) throw refuse(mistakeOf(result.issues))
   // the write reports headers that aren't an object
-  if (headers === undefined) return written
+  if (!isRecord(headers)) return written
   const text = textOf(result.value)
   return {
     ...written,

@@ -1,4 +1,4 @@
-import { withSerializedData } from '../../base/json/serialized.ts'
+import { withSerializedData } from '../../base/json/json-text-of.ts'
 import type { ServedJob } from '../../server/http/context.ts'
 import { withJobDefaults } from '../../work/queues/send-arguments.ts'
 import { assertOneAttempt } from '../../work/steps/at-most-once.ts'
