@@ -275,7 +275,7 @@ it.each([
     const [ran, rung] = [[] as string[], [] as string[]]
     vi.stubGlobal(
       'fetch',
-      async (url: string) => (rung.push(String(url)), Response.json({}, { status: 202 })),
+      async (url: string) => (rung.push(String(url).split('#')[0]!), Response.json({}, { status: 202 })),
     )
     async function request(name: 'production' | 'branch', isLive: boolean): Promise<object> {
       const { waitUntil, ended } = createInvocation()
