@@ -15,8 +15,8 @@ export const unchecked = new RegExp(
     /webhooks\.import\(1\)|\.filter$|[sS]tream\.configure\(0\)/,
     // these are first told from a stream or a name, which get advice
     /^app\.(job|consumer)\(1\)\.(on|cancelOn|limit)$/,
-    // callbacks, which get the arguments of a platform or a test runner
-    /^(store|tested)\.(close|deliver)$|^app\.fetch$/,
+    // callbacks, which get the arguments of a platform, a test runner or `then`
+    /^(store|tested)\.(close|deliver|runUntilIdle)$|^app\.fetch$/,
     // also callbacks: see `assertCallbackOptions`
     /^app\.(start|close)$|^startWithServer\(/,
     // they are those of `appStream`

@@ -349,7 +349,6 @@ const testedTakesNow: KnownCalls = {
 export const ofTested: KnownCalls = {
   listen: storeTakesStreamConsumerItself,
   now: testedTakesNow,
-  runUntilIdle: storeTakesQueueFailure,
   advance: storeTakesStreamConsumerItself,
   published: storeTakesStreamConsumerItself,
   runs: storeTakesStreamConsumerItself,
