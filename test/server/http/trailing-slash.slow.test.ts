@@ -33,7 +33,7 @@ async function ask(method: string, path: string, key: string | null = rootKey): 
   const answer = await app.request(base + path, {
     method,
     headers: { origin, 'content-type': 'application/json', ...(key && { authorization: `Bearer ${key}` }) },
-    body: method === 'GET' ? null : '{"id":1,"method":"ping"}',
+    body: ['GET', 'DELETE'].includes(method) ? null : '{"id":1,"method":"ping"}',
   })
   const text = await answer.text()
   return `${answer.status} ${answer.ok ? '' : text}`
