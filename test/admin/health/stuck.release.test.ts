@@ -98,9 +98,11 @@ it.for(ways)(
       ['order.*'],
       ['order.paid', 'order.made'],
       ['order_sent'],
-      ['x'],
     ]
     for (const types of selections) await platform.webhook('a', { types })
+    // a type that was never described, as an import can have
+    await platform.webhook('a', { types: ['order.made'], description: 'imported' })
+    await sql(`update millrace.webhooks set types = '{x}' where description = 'imported'`)
     await platform.webhook('a')
     await platform.advance(10_000)
     expect(await named(platform)).toEqual([])
