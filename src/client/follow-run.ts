@@ -7,7 +7,7 @@ import { createRewind } from './rewind-output.ts'
 import { createRunConnection, type RunConnection } from './run-connection.ts'
 import { isHidden } from './visibility.ts'
 import { ofFollowRun } from '../base/errors/known-options.ts'
-import { assertArguments } from '../base/errors/unknown-options.ts'
+import { assertLiveOptions } from './live-options.ts'
 
 /** The options of {@link followRun}. */
 export interface LiveRunOptions<Result = unknown, Progress = unknown, Chunk = unknown> {
@@ -81,7 +81,7 @@ export function followRun<Result = unknown, Progress = unknown, Chunk = unknown>
   options: LiveRunOptions<Result, Progress, Chunk>,
 ): StopFollowing
 export function followRun(options: LiveRunOptions): StopFollowing {
-  assertArguments(ofFollowRun, [options])
+  assertLiveOptions(ofFollowRun, options)
   const { onChange, onChunk, onRestart, onOutput, onError = (error) => reportError(error) } = options
   const connection = createRunConnection(options.url)
   const read = createReader(options, connection, (error) => {

@@ -3,7 +3,7 @@ import { createBackoff } from '../base/ports/backoff.ts'
 import { parseData } from '../base/json/parse-data.ts'
 import { isHidden, onVisibility } from './visibility.ts'
 import { ofFollowStream } from '../base/errors/known-options.ts'
-import { assertArguments } from '../base/errors/unknown-options.ts'
+import { assertLiveOptions } from './live-options.ts'
 
 export type { LiveRun } from '../base/api/job.ts'
 export type { ChunkOf, ProgressOf, ResultOf } from './job-types.ts'
@@ -74,7 +74,7 @@ const tokenTimeoutMs = 30_000
  * useEffect(() => followStream({ url, stream: 'orders', token, onEvent: (event) => add(event) }), [])
  */
 export function followStream<Data = unknown>(options: LiveOptions<Data>): () => void {
-  assertArguments(ofFollowStream, [options])
+  assertLiveOptions(ofFollowStream, options)
   const { url, stream, token, types, onEvent, onConnected, onPosition, whileHidden } = options
   const backoff = createBackoff({ minMs: 500, maxMs: 30_000, random: Math.random })
   const stopped = new AbortController()
