@@ -29,7 +29,7 @@ export function ReaderProblems({ problems }: { problems: Problem[] }): ReactNode
         <Notice key={kind} title={title} tone={kind === 'missed' || kind === 'incomplete' ? 'bad' : 'warn'}>
           <ul className={css.problems}>
             {alike.map((found) => (
-              <Line key={`${found.stream} ${found.kind} ${found.name}`} {...found} />
+              <Line key={`${found.stream} ${found.kind} ${found.name} ${found.advice}`} {...found} />
             ))}
             {alike.length >= mostNamed && <li>Only the first {alike.length} are shown.</li>}
           </ul>

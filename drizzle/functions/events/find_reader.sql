@@ -3,7 +3,8 @@
 --
 -- It is done with the events up to o_offset, with those up to o_to except o_open, and with those in o_done.
 --
--- @param p_kind 'webhook', 'consumer' or 'job'
+-- @param p_kind 'webhook', 'consumer' or 'job'; or 'dead letters', those of the webhook p_name. They are done with every event, and
+--   change once a day, which is when retention checks what they hold
 -- @param p_tenant the tenant that the reader belongs to; '': none
 CREATE OR REPLACE FUNCTION "millrace"."find_reader"(p_stream_id integer, p_kind text, p_tenant text, p_name text)
 RETURNS TABLE (
@@ -17,6 +18,10 @@ BEGIN
             SELECT regexp_replace(left(t, -1), E'([\\\\%_])', E'\\\\\\1', 'g') || '%' FROM unnest(w.types) AS t WHERE right(t, 1) = '*'),
           w."offset", (w.settled ->> 'to')::bigint, translate(w.settled ->> 'open', '[]', '{}')::bigint[],
           translate(w.settled ->> 'done', '[]', '{}')::bigint[], w.updated_at
+        FROM "millrace"."webhooks" w WHERE w.id = p_name;
+  ELSIF p_kind = 'dead letters' THEN
+    RETURN QUERY
+      SELECT NULL::text[], NULL::text[], 9223372036854775807, NULL::bigint, NULL::bigint[], NULL::bigint[], date_trunc('day', now(), 'UTC')
         FROM "millrace"."webhooks" w WHERE w.id = p_name;
   ELSIF p_kind = 'consumer' THEN
     RETURN QUERY

@@ -1,6 +1,6 @@
 -- How long retention waits for a reader (U2): 'endless', 'limited' (see hold_ends_at) or null, not at all. It always waits for jobs (J3),
 -- for the consumers that Millrace runs, and for webhooks whose format is missing (W11). It never waits for the consumers of tenants, so
--- that customers can't fill the operator's disk.
+-- that customers can't fill the operator's disk. Dead letters count as 'endless', because each lets go by itself (see held_dead_letters).
 CREATE OR REPLACE FUNCTION "millrace"."hold_kind"(p_stream_id integer, p_kind text, p_tenant text, p_name text) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -9,6 +9,7 @@ BEGIN
     SELECT CASE
         WHEN p_kind = 'consumer' AND p_tenant <> '' THEN NULL
         WHEN p_kind = 'job' OR s.keep_unread THEN 'endless'
+        WHEN p_kind = 'dead letters' THEN CASE WHEN NOT s.drops_unread THEN 'endless' END
         WHEN p_kind = 'consumer' THEN CASE
           WHEN EXISTS (SELECT FROM "millrace"."managed_consumer"(p_stream_id, p_name)) THEN 'endless'
           WHEN NOT s.drops_unread THEN 'limited' END

@@ -4,7 +4,7 @@
 -- A reader is plain if its offset alone says which of these events it is done with. Plain readers with the same tenant and types share one
 -- search, so those that have stopped cost little. The others go by unread_events.
 --
--- @param p_holders it may leave out those for which retention doesn't wait: see hold_kind
+-- @param p_holders it may leave out those for which retention doesn't wait (see hold_kind), and adds the dead letters that hold events
 CREATE OR REPLACE FUNCTION "millrace"."owed_events"(p_stream_id integer, p_offsets bigint[], p_tenants text[], p_holders boolean)
 RETURNS TABLE (o_kind text, o_tenant text, o_name text, o_offsets bigint[], o_offset bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
@@ -72,6 +72,10 @@ BEGIN
       SELECT r.kind, r.tenant, r.name, ARRAY(SELECT o FROM unnest(u.o_offsets) AS o WHERE (o IN (SELECT unnest(p_offsets))) IS TRUE) AS offsets
         FROM readers r CROSS JOIN LATERAL "millrace"."unread_events"(p_stream_id, r.kind, r.tenant, r.name, NULL, v_first - 1, v_last) u
         WHERE NOT r.is_plain
+      UNION ALL
+      SELECT 'dead letters', r.tenant, r.name, ARRAY(
+          SELECT o FROM unnest("millrace"."held_dead_letters"(r.name, v_first - 1, v_last, NULL)) AS o WHERE (o IN (SELECT unnest(p_offsets))) IS TRUE)
+        FROM readers r WHERE p_holders AND r.kind = 'webhook' AND NOT r.is_plain
     )
     SELECT r.kind, s.tenant, r.name, s.offsets[width_bucket(r."offset", s.offsets) + 1:], r."offset"
       FROM selections s CROSS JOIN LATERAL unnest(s.kinds, s.names, s.places) AS r (kind, name, "offset")

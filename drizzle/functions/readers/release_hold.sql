@@ -27,7 +27,9 @@ BEGIN
     v_through := least(v_through, greatest(CASE WHEN v_now.o_place <> p_hold.hold_place THEN v_now.o_reach END, v_ended, p_hold.holds_from - 1));
   END IF;
   IF p_hold.tenant <> '' AND p_most > 0 THEN
-    IF v_stands THEN
+    IF v_stands AND p_hold.kind = 'dead letters' THEN
+      v_kept := "millrace"."held_dead_letters"(p_hold.name, p_hold.holds_from - 1, v_through, NULL);
+    ELSIF v_stands THEN
       v_kept := ("millrace"."unread_events"(p_hold.stream_id, p_hold.kind, p_hold.tenant, p_hold.name, NULL,
         greatest(p_hold.holds_from - 1, v_ended), v_through)).o_offsets;
     END IF;

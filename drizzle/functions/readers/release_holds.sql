@@ -20,7 +20,7 @@ BEGIN
     FROM "millrace"."held_ranges" h WHERE h.stream_id = p_stream_id;
   -- coalesce hides the index of all holders
   FOR v_hold IN
-    SELECT r.* FROM unnest('{consumer,job,webhook}'::text[]) AS k (kind) CROSS JOIN LATERAL (
+    SELECT r.* FROM unnest('{consumer,dead letters,job,webhook}'::text[]) AS k (kind) CROSS JOIN LATERAL (
       SELECT * FROM "millrace"."reader_states" r
         WHERE r.stream_id = p_stream_id AND r.kind = k.kind AND r.tenant = '' AND coalesce(r.holds_from, 0) > 0 ORDER BY r.name) r
   LOOP

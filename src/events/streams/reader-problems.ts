@@ -22,6 +22,8 @@ export interface FoundProblem extends Omit<ReaderProblem, 'summary' | 'advice'> 
   keepUnread: boolean | null
   /** Retention waits for it. */
   isHolder: boolean
+  /** The webhook holds these events for its dead letters, and not because they are unread. */
+  isForDeadLetters: boolean
   count: number | null
   /** Of a consumer that Millrace runs. */
   failure: ConsumerFailure | null
@@ -55,7 +57,8 @@ export function problemsJson(on: Executor, streamId: SQL | null, scan = 10_000):
   return sql`(with holding as materialized (
       select r.*, u.o_since from ${newest(sql`r.holds_from is not null`, sql`r.held_bytes`)} r
       cross join lateral ${qualified(on, 'unread_events')}(${readerOfRow}, 1::bigint, r.holds_from - 1, r.holds_through) u
-      where r.hold_terms = (${qualified(on, 'hold_of')}(${readerOfRow})).o_terms and u.o_since is not null
+      where r.hold_terms = (${qualified(on, 'hold_of')}(${readerOfRow})).o_terms and case when r.kind = 'dead letters'
+        then cardinality(${qualified(on, 'held_dead_letters')}(r.name, r.holds_from - 1, r.holds_through, 1)) > 0 else u.o_since is not null end
     ), failing as materialized (
       select t.stream_id, 'consumer'::text as kind, ''::text as tenant, t.consumer as name, t.failure, t.queue_id from ${jobTriggers} t
       where t.failure is not null and ${ofStream}
@@ -80,7 +83,8 @@ export function problemsJson(on: Executor, streamId: SQL | null, scan = 10_000):
           select coalesce(t.retain_age_ms, t.retain_count) is not null from ${streams} t where t.id = r.stream_id)
           and ${holdKind(on, readerOfRow)} is null)
     )
-    select coalesce(json_agg(json_build_object('stream', s.name, 'kind', f.kind, 'name', f.name, 'tenant', nullif(f.tenant, ''),
+    select coalesce(json_agg(json_build_object('stream', s.name, 'name', f.name, 'tenant', nullif(f.tenant, ''),
+      'kind', case when f.kind = 'dead letters' then 'webhook' else f.kind end, 'isForDeadLetters', f.kind = 'dead letters',
       'isManaged', case when f.kind = 'consumer' and f.tenant = '' then
         exists (select from ${qualified(on, 'managed_consumer')}(f.stream_id, f.name)) else false end,
       'problem', f.problem, 'events', f.events, 'bytes', f.bytes, 'at', ${isoText(sql`f.at`)},
@@ -115,6 +119,7 @@ function summaryOf({
   at,
   expiresAt,
   isHolder,
+  isForDeadLetters,
   count,
   failure,
 }: FoundProblem): string {
@@ -130,7 +135,7 @@ function summaryOf({
   ]
   const loss = ends.length === 0 ? '' : `, and begins to miss them ${ends.join(', or ')}`
   if (problem === 'holds')
-    return `holds about ${amount} (${megabytes(bytes ?? 0)}) past the stream's retention${loss}`
+    return `holds about ${amount} (${megabytes(bytes ?? 0)}) past the stream's retention${isForDeadLetters ? ', for its dead letters' : loss}`
   return `has had unread events since ${minuteOf(at!)}${loss}`
 }
 
@@ -139,6 +144,8 @@ function adviceFor(found: FoundProblem): string {
   if (failure !== null) return failureAdvice(found, failure)
   if (problem === 'incomplete')
     return "Its tables lack those events, and a rebuild can't bring them back. If it was meant to replace another table, keep that one. This shows for a week."
+  if (found.isForDeadLetters)
+    return `Each is deleted 30 days after its last attempt. To send them before that, run \`millrace webhooks recover ${name}\`.`
   const keep = `To keep unread events without an end, run \`millrace retention ${stream} --keep-unread\`.`
   if (problem === 'missed')
     return `They were deleted before it had read them. This shows for a week.${keepUnread || isManaged || kind === 'job' ? '' : ` ${keep}`}`

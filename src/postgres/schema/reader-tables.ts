@@ -16,7 +16,8 @@ export function readerTables(schema: PgSchema) {
     'reader_states',
     {
       streamId: integer('stream_id').notNull(),
-      kind: text('kind', { enum: ['webhook', 'consumer', 'job'] }).notNull(),
+      /** For `dead letters`, see `held_dead_letters.sql`. */
+      kind: text('kind', { enum: ['webhook', 'consumer', 'job', 'dead letters'] }).notNull(),
       /** '': the reader belongs to no tenant. */
       tenant: text('tenant').notNull(),
       /** For a webhook, its id. */

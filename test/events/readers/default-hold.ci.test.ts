@@ -103,6 +103,61 @@ it.each([
   expect((await orders(platform).read()).events.map(({ tenant }) => tenant)).toEqual(holders)
 })
 
+describe.each([
+  ["a customer's webhook", 'acme'],
+  ['a webhook for all', null],
+])('a dead letter of %s', (_, tenant) => {
+  /** Of three expired events, the first two are dead letters. */
+  async function bury(retention: Partial<Retention> = {}) {
+    const platform = await start({ queue: {} })
+    await orders(platform).configure({ count: 0, ...retention })
+    const { id } = await platform.webhook('down', { tenant, maxAttempts: 1 })
+    platform.endpoints.answer = ({ data }) => ({ status: data === 2 ? 200 : 500 })
+    await platform.publish(numbered(3).map((event, data) => ({ ...event, data, tenant: 'acme' })))
+    await platform.advance(minuteMs)
+    expect(platform.endpoints.at('down')).toHaveLength(3)
+    platform.endpoints.answer = () => ({ status: 200 })
+    await clean(platform)
+    return { platform, id }
+  }
+
+  it('U2, W1: keeps its event for a redrive, and lets it go within a day after that', async () => {
+    const { platform, id } = await bury()
+    expect(await cleanAfter(platform, 29)).toBe(0)
+    const [first, second] = await stored(platform)
+    await platform.call('POST', `/v1/webhooks/${id}/deliveries/${first}/retry`)
+    await platform.advance(minuteMs)
+    expect(platform.endpoints.at('down').slice(3)).toMatchObject([{ data: 0, status: 200 }])
+    await platform.sql(`update millrace.deliveries set updated_at = now()`)
+    await cleanAfter(platform, 1)
+    expect(await stored(platform)).toEqual([second])
+  })
+
+  it('U2: is named by doctor, and lets go after 30 days without counting as missed', async () => {
+    const { platform, id } = await bury()
+    expect(await readerFindings(platform.quietStore.db)).toMatchObject([
+      { text: expect.stringMatching(`^webhook ${id} .* holds about 2 events .* for its dead letters`) },
+    ])
+    expect(await cleanAfter(platform, 29)).toBe(0)
+    expect(await cleanAfter(platform, 1)).toBe(2)
+    expect(await readerFindings(platform.quietStore.db)).toEqual([])
+    expect(await platform.quietStore.webhooks.get(id)).toMatchObject({ missed: 0, unread: 0 })
+  })
+
+  it('U2: holds while its webhook is disabled, but not once that is deleted', async () => {
+    const { platform, id } = await bury()
+    await platform.sql(`update millrace.webhooks set state = 'disabled'`)
+    expect(await cleanAfter(platform, 2)).toBe(0)
+    await platform.time.finish(platform.quietStore.webhooks.delete(id))
+    expect(await clean(platform)).toBe(2)
+  })
+
+  it('U2: holds nothing if the limit is a deadline', async () => {
+    const { platform } = await bury({ keepUnread: false })
+    expect(await stored(platform)).toEqual([])
+  })
+})
+
 describe('the end of a hold', () => {
   const readers: Record<string, (platform: DrivenPlatform) => Promise<unknown>> = {
     "a customer's webhook": (platform) => platform.webhook('away', { tenant: 'acme', paused: true }),

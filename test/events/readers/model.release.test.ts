@@ -106,6 +106,11 @@ async function expectDeletions(model: Model, before: Map<ModelReader, ModelEvent
         lost.filter(({ offset }) => offset > model.trimmed),
         'deleted though unread',
       ).toEqual([])
+    if (model.retention.keepUnread !== false)
+      expect(
+        gone.filter((event) => event.offset > model.trimmed && reader.isDead?.(event)),
+        'deleted though a dead letter',
+      ).toEqual([])
   }
   model.trimmed = 0
 }
@@ -118,8 +123,18 @@ async function expectHolds({ platform, events, retention, readers }: Model): Pro
   const { readerProblems } = await platform.call<Overview>('GET', '/v1/overview')
   const named = readerProblems.filter(({ problem }) => problem === 'holds').map(({ name }) => name)
   const holders = readers.filter(({ name }) => named.includes(name))
-  expect(holders.filter((reader) => unreadBy(reader, events).length > 0)).toHaveLength(named.length)
-  const held = new Set(holders.flatMap((reader) => unreadBy(reader, expired)))
+  const holdsOf = (reader: ModelReader, some: ModelEvent[]): ModelEvent[][] => [
+    unreadBy(reader, some),
+    some.filter((event) => reader.isDead?.(event)),
+  ]
+  // a webhook can be named twice: for its unread events, and for its dead letters
+  for (const name of named)
+    expect(
+      holders
+        .filter((one) => one.name === name)
+        .flatMap((one) => holdsOf(one, events).filter(({ length }) => length > 0)).length,
+    ).toBeGreaterThanOrEqual(named.filter((other) => other === name).length)
+  const held = new Set(holders.flatMap((reader) => holdsOf(reader, expired).flat()))
   expect(
     expired.filter((event) => !held.has(event)),
     'kept for nobody',

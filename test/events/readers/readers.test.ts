@@ -70,7 +70,7 @@ describe('keepUnread', () => {
     expect((await orders.info())!.first).toBe(first! + 1)
   })
 
-  it('U2: frees an event that a paused webhook has given up', async () => {
+  it('U2: frees an event that a paused webhook has given up, when its dead letter is 30 days old', async () => {
     const platform = await start()
     const { quietStore: store } = platform
     await store.stream('orders').configure({ count: 0, keepUnread: true })
@@ -78,7 +78,11 @@ describe('keepUnread', () => {
     const offsets = await publish(platform, 3)
     expect(await clean(platform)).toBe(0)
     await platform.time.finish(store.webhooks.giveUp(id, offsets[1]!))
-    expect(await clean(platform)).toBe(1)
+    expect(await clean(platform)).toBe(0)
+    await platform.advance(31 * dayMs)
+    await clean(platform)
+    const { events } = await store.stream('orders').read()
+    expect(events.map(({ offset }) => offset)).toEqual([offsets[0], offsets[2]])
   })
 
   it.each([null, 'acme'])(

@@ -186,6 +186,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     called.add('release_holds').add('release_hold').add('end_hold')
     await call('events_between', 1, 'x', 0, 1, 1)
     await call('hold_ends_at', 1, 'epoch', null)
+    await call('held_dead_letters', 'none', 0, 1, null)
     await call('may_alert')
     await call('remember_for_consumer', 1, 'none', '{}')
     await expect(call('begin_batch', 'none', '{}', 0, null)).rejects.toMatchObject({ code: 'MR023' })

@@ -20,6 +20,8 @@ export interface ModelReader {
   /** Whether an event is after its start, and has its tenant and one of its types. */
   matches(event: ModelEvent): boolean
   isDone(event: ModelEvent): boolean
+  /** Whether a webhook has a dead letter for it. No run is long enough for one to let go. */
+  isDead?(event: ModelEvent): boolean
   /** The first part of a webhook's host name. */
   endpoint?: string
   tenant?: string | null

@@ -58,6 +58,10 @@ export async function addWebhook(
       givenUp.has(event.offset) ||
       (isPicky && event.type !== 'order.paid' && event.at < platform.now) ||
       platform.endpoints.at(endpoint).some(({ data, status }) => data === event.number && ends(status)),
+    isDead: (event) =>
+      givenUp.has(event.offset) ||
+      (triesOnce &&
+        platform.endpoints.at(endpoint).some(({ data, status }) => data === event.number && status === 500)),
   })
 }
 
