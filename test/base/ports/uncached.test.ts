@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { neon } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-http'
+import { Kysely, PostgresDialect } from 'kysely'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { uncached } from '../../../src/base/ports/uncached.ts'
@@ -78,6 +79,13 @@ const address = () => ({ url: api.databaseUrl, gateway: `${gateway.host}:${gatew
 const ownDrizzle = () =>
   drizzle({ client: neon(Object.assign(new URL(api.databaseUrl), { host: address().gateway }).href) })
 
+/** Kysely as Neon's dialect sets it up: each statement is a request. */
+function kyselyOver(sql: ReturnType<typeof neon>) {
+  const query = (text: string, values: unknown[]) => sql.query(text, values, { fullResults: true })
+  const pool = { connect: async () => ({ query, release() {} }) }
+  return new Kysely({ dialect: new PostgresDialect({ pool: pool as never }) })
+}
+
 const drivers: [string, () => Db][] = [
   ['neon-http', () => createNeonHttpDb(address())],
   ['neon-fetch', () => createNeonFetchDb(address())],
@@ -100,7 +108,7 @@ const ways: [string, (name: string) => Way][] = [
   ],
 ]
 for (const [driver, openDb] of drivers)
-  for (const way of ['alone', 'batch', 'own-tx', 'own-batch', 'own-neon'] as const)
+  for (const way of ['alone', 'batch', 'own-tx', 'own-batch', 'own-neon', 'own-kysely'] as const)
     ways.push([
       `${driver}.${way}`,
       (name) => {
@@ -113,6 +121,7 @@ for (const [driver, openDb] of drivers)
           'own-tx': () => stream.publish(event, { tx: own }),
           'own-batch': () => own.batch([stream.publish(event, { tx: own })]),
           'own-neon': () => stream.publish(event, { tx: own.$client }),
+          'own-kysely': () => stream.publish(event, { tx: kyselyOver(own.$client) }),
         }
         return { publish: publishes[way], read: () => stream.read() }
       },

@@ -63,11 +63,11 @@ export type Send = (statement: Statement) => PromiseLike<unknown>
 /** The first match counts. */
 const senders: [matches: (value: unknown) => boolean, (client: never) => Send][] = [
   [isDrizzle, overDrizzle],
-  [isPrisma8, overPrisma8],
-  [(value) => hasMethod(value, '$queryRawUnsafe'), overPrisma],
-  [(value) => hasMethod(value, 'withoutPlugins'), overKysely],
+  [isPrisma8, pastCache(overPrisma8)],
+  [(value) => hasMethod(value, '$queryRawUnsafe'), pastCache(overPrisma)],
+  [(value) => hasMethod(value, 'withoutPlugins'), pastCache(overKysely)],
   [(value) => hasMethod(value, 'createQueryBuilder'), overTypeOrm],
-  [isNeonFunction, overNeonFunction],
+  [isNeonFunction, pastCache(overQuery)],
   [(value) => hasMethod(value, 'query'), overQuery],
   [(value) => hasMethod(value, 'unsafe'), overPostgresJs],
   [(value) => hasMethod(value, 'raw'), overKnex],
@@ -164,9 +164,14 @@ function overQuery(client: QueryClient): Send {
   return (statement) => inTurn(() => send(statement))
 }
 
-function overNeonFunction(client: QueryClient): Send {
-  return async (statement) =>
-    uncached(() => client.query(uniqueStatement(numbered(statement)), statement.values))
+/** Outside of a transaction, a client may send its statements with `fetch`, whose responses Next.js caches. */
+function pastCache<Client extends Transaction>(over: (client: Client) => Send): (client: Client) => Send {
+  return (client) => {
+    const send = over(client)
+    if (isSingleUse(client)) return send
+    return async ({ pieces, values }) =>
+      uncached(() => send({ pieces: pieces.with(-1, uniqueStatement(pieces.at(-1)!)), values }))
+  }
 }
 
 /** Query runners of TypeORM whose statements take turns in a loan. A queue above that would hold up those of a savepoint. */
