@@ -31,6 +31,23 @@ export interface SaveOptions extends TxOption {
   from?: number | undefined
   /** @internal Called if Millrace runs the consumer, which then has work. Takes no extra statement. */
   onManaged?: () => unknown
+  /** @internal Of the subscription that has yielded the event. */
+  guard?: SeekGuard | undefined
+}
+
+/** Keeps a subscription's saves from undoing a seek back (S12). */
+export interface SeekGuard {
+  /** The last seek back that the subscription has obeyed; null: there was none. */
+  readonly seekId: string | null
+  /** Gets the consumer's last one, from a save. If that is another, the save has changed nothing. */
+  notice(seekId: string | null): void
+}
+
+/** Where a consumer is. */
+export interface SavedOffset {
+  saved: number
+  /** Its last seek back; null: there was none. */
+  seekId: string | null
 }
 
 /**
@@ -39,24 +56,27 @@ export interface SaveOptions extends TxOption {
  * @throws INVALID_NAME
  */
 export async function getOffset(db: Db, id: ConsumerId, options: TxOption = {}): Promise<number> {
-  return (await findOffset(db, id, options)) ?? 0
+  return (await findOffset(db, id, options))?.saved ?? 0
 }
 
-/** The same, but null instead of 0 if there is no such consumer. */
-export async function findOffset(db: Db, id: ConsumerId, options: TxOption = {}): Promise<number | null> {
+/** The same with its last seek back, and null if there is no such consumer. */
+export async function findOffset(
+  db: Db,
+  id: ConsumerId,
+  options: TxOption = {},
+): Promise<SavedOffset | null> {
   assertConsumer(id)
   const on = executorFor(db, options)
-  const [row] = await runQuery<{ saved: string }>(
+  const [row] = await runQuery<{ saved: string; seek_id: string | null }>(
     on,
     offsetStatement(on, [id.stream, id.tenant ?? '', id.consumer]),
   )
-  return row === undefined ? null : toNumber(row.saved)
+  return row === undefined ? null : { saved: toNumber(row.saved), seekId: row.seek_id }
 }
 
 const offsetStatement = fixedStatement(
-  (
-    named,
-  ) => `select o."offset"::text as saved from ${named('offsets')} o join ${named('streams')} s on s.id = o.stream_id
+  (named) => `select o."offset"::text as saved, o.seek_id::text as seek_id
+    from ${named('offsets')} o join ${named('streams')} s on s.id = o.stream_id
     where s.name = $1::text and o.tenant = $2::text and o.consumer = $3::text`,
 )
 
@@ -215,14 +235,16 @@ async function writeOffset(
   const on = executorFor(db, options)
   assertConsumer(id)
   assertInteger(offset, 'offset', 0)
-  const kept = direction === 'forward' ? sql`greatest(o."offset", excluded."offset")` : sql`excluded."offset"`
+  const { guard } = options
+  const change = direction === 'forward' ? forward(guard) : anywhere
+  const seekId = guard === undefined ? sql`null` : sql`o.seek_id`
   const wake = direction === 'forward' ? sql`` : sql`, ${qualified(on, 'wake_stream')}(o.stream_id)::text`
   const [row] = await retryWhileLocked(
     on,
     options,
     { stream: id.stream, consumer: id.consumer, tenant: id.tenant },
     (timeoutMs) =>
-      runQuery<{ last: string; found: boolean; saved: string | null; batches: string | null }>(
+      runQuery<{ last: string; saved: string | null; seek_id: string | null; batches: string | null }>(
         on,
         sql`with target as (
         select s.id, ${qualified(on, 'last_offset')}() as last from ${on.tables.streams} s
@@ -231,13 +253,14 @@ async function writeOffset(
         insert into ${on.tables.offsets} as o (stream_id, tenant, consumer, "offset")
         select t.id, ${id.tenant ?? ''}::text, ${id.consumer}::text, ${offset}::bigint from target t
         where ${offset}::bigint <= t.last and ${mayWrite(on, id)}
-        on conflict (stream_id, tenant, consumer) do update set "offset" = ${kept}, updated_at = clock_timestamp()
-        returning o."offset"${wake}
+        on conflict (stream_id, tenant, consumer) do update set ${change}, updated_at = clock_timestamp()
+        returning o."offset", ${seekId}::text as seek_id${wake}
       )
-      select t.last::text, true as found, (select "offset"::text from saved) as saved, ${batchesOf(on, id)} from target t`,
+      select t.last::text, s."offset"::text as saved, s.seek_id, ${batchesOf(on, id)} from target t left join saved s on true`,
       ),
   )
   if (row === undefined) throw new MillraceError('NOT_FOUND', `there is no stream "${id.stream}"`)
+  guard?.notice(row.seek_id)
   if (row.batches !== null) await options.onManaged?.()
   if (row.saved !== null) return toNumber(row.saved)
   throw new MillraceError(
@@ -246,6 +269,17 @@ async function writeOffset(
     { details: { field: 'offset', last: toNumber(row.last) } },
   )
 }
+
+/** How a save changes the row `o`. */
+function forward(guard: SeekGuard | undefined): SQL {
+  const higher = sql`greatest(o."offset", excluded."offset")`
+  if (guard === undefined) return sql`"offset" = ${higher}`
+  return sql`"offset" = case when o.seek_id is null or o.seek_id = ${guard.seekId}::text::uuid then ${higher} else o."offset" end`
+}
+
+/** How a seek does. */
+const anywhere = sql`"offset" = excluded."offset",
+  seek_id = case when excluded."offset" < o."offset" then gen_random_uuid() else o.seek_id end`
 
 /** Raises an error if not. */
 function mayWrite(on: Executor, id: ConsumerId): SQL {

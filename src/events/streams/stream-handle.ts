@@ -99,8 +99,8 @@ export interface ConsumerHandle<Events extends EventMap> {
    */
   save(offset: number, options?: SaveOptions): Promise<number>
   /**
-   * Moves the saved offset back or forward, and returns it. A running loop that saves without `from` can undo the move
-   * (S12).
+   * Moves the saved offset back or forward, and returns it. Running subscriptions obey a seek back. A loop of `read` and
+   * `save` only does if it passes `from` (S12).
    *
    * @example
    * await billing.seek(0) // read everything again
@@ -294,20 +294,34 @@ function createConsumerHandle<Events extends EventMap>(
   assertLocalName('consumer', id.consumer)
   const { db, moved } = parts
   const saves: OwnSaves = {}
+  function forgetEnded(): void {
+    if (saves.guard?.hasEnded) saves.guard = undefined
+  }
   return {
     name: id.consumer,
     offset: (options) => getOffset(db, id, options),
     async save(offset, options) {
-      const saved = await saveOffset(db, id, offset, { ...options, onManaged: () => moved?.(options) })
+      const { guard } = saves
+      forgetEnded()
+      const saved = await saveOffset(db, id, offset, {
+        ...options,
+        guard,
+        onManaged: () => moved?.(options),
+      })
       saves.hasAny = true
       // without `from`, a loop goes on after a rollback, so that must not look like a seek
       if (options?.tx === undefined || options.from !== undefined) saves.last = { offset: saved }
       return saved
     },
-    seek: (offset, options) => seekOffset(db, id, offset, options),
+    seek(offset, options) {
+      forgetEnded()
+      return seekOffset(db, id, offset, options)
+    },
     delete: (options) => deleteConsumer(db, id, options),
     async read(range, options) {
       assertTenantOrAll(range)
+      // the next save is for this page
+      saves.guard = undefined
       return readAtOffset(
         db,
         id,

@@ -35,8 +35,8 @@ export interface FollowOptions {
 }
 
 /**
- * Options of a consumer's subscription. It starts at the saved offset. Whenever it has caught up, it obeys a seek back (S12).
- * Once its handle has saved, it then also moves the offset past the events that its filter leaves out (S11). With `after` or `from`, it does none of this.
+ * Options of a consumer's subscription. It starts at the saved offset. It obeys a seek back at its next save, or when it has caught up (S12).
+ * Once its handle has saved, catching up also moves the offset past the events that its filter leaves out (S11). With `after` or `from`, it does none of this.
  */
 export type SubscribeOptions = FollowOptions
 
@@ -121,7 +121,9 @@ export function subscribe<Event>(
         parts.assertOpen?.()
         return null
       }
-      const offset = await saveOffset(parts.db, id, Math.max(state.position, state.passed))
+      const offset = await saveOffset(parts.db, id, Math.max(state.position, state.passed), {
+        guard: state.tracker,
+      })
       Object.assign(saves, { hasAny: true, last: { offset } })
       return offset
     },
@@ -230,6 +232,7 @@ interface State {
 
 function end(state: State): void {
   state.stop.abort()
+  if (state.tracker !== undefined) state.tracker.hasEnded = true
   detach(state)
   state.buffer = []
 }
@@ -266,6 +269,7 @@ async function takeOrRead<Event>(
   const backoff = createBackoff(retry)
   while (!state.stop.signal.aborted) {
     try {
+      if (state.tracker?.isOutdated) startAgain(state)
       if (state.buffer.length === 0) await fill(state)
       return yieldFirst(state, decode)
     } catch (error) {
@@ -293,6 +297,7 @@ function yieldFirst<Event>(state: State, decode: (event: StoredEvent) => Event):
   state.buffer.shift()
   state.previous = state.done
   state.position = state.done = first.offset
+  state.tracker?.guardSaves()
   return event
 }
 
@@ -300,9 +305,9 @@ async function fill(state: State): Promise<void> {
   const { parts, stream, options } = state
   const limit = assertInteger(options.buffer ?? 100, 'buffer', 1, 1000)
   await attach(state)
-  state.after ??= state.done = options.after ?? (await answerTo(state, startOf(state)))
   let more = true
   while (more && state.buffer.length === 0 && !state.stop.signal.aborted) {
+    state.after ??= state.done = options.after ?? (await answerTo(state, startOf(state)))
     const range: ReadRange = {
       after: state.after,
       limit,
@@ -326,9 +331,14 @@ async function catchUp(state: State, next: number): Promise<boolean> {
   const found = await answerTo(state, state.tracker.compare(state.done, next))
   if (found === null) return false
   const { saved, isMovedBack } = found
-  if (isMovedBack) Object.assign(state, { after: saved, done: saved, passed: 0, position: null })
+  if (isMovedBack) startAgain(state)
   else if (state.done < saved && saved <= next) state.done = saved
   return isMovedBack
+}
+
+/** The next read begins at the saved offset. */
+function startAgain(state: State): void {
+  Object.assign(state, { buffer: [], after: null, passed: 0, position: null })
 }
 
 async function startOf({ parts, stream, options, tracker }: State): Promise<number> {

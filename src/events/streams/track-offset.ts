@@ -1,7 +1,7 @@
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { readOnlyState } from '../../postgres/db/translate-error.ts'
-import { findOffset, passEvents, type ConsumerId } from './consumer-offsets.ts'
+import { findOffset, passEvents, type ConsumerId, type SeekGuard } from './consumer-offsets.ts'
 
 /** What was saved through a consumer's handle. */
 export interface OwnSaves {
@@ -9,10 +9,18 @@ export interface OwnSaves {
   hasAny?: boolean
   /** It tells a seek from a loop that has yet to save. */
   last?: { offset: number }
+  /** Of the subscription that the handle's last event came from. */
+  guard?: OffsetTracker | undefined
 }
 
 /** Keeps a subscription and its consumer's saved offset in step. */
-export interface OffsetTracker {
+export interface OffsetTracker extends SeekGuard {
+  /** A save has found a seek back, so the subscription has to start again. */
+  readonly isOutdated: boolean
+  /** Call it for each event that is yielded: the handle's saves are then for this subscription. */
+  guardSaves(): void
+  /** Set when the subscription ends. Only the handle's next save can still be for one of its events. */
+  hasEnded?: boolean
   /** The saved offset. */
   start(): Promise<number>
   /**
@@ -27,16 +35,37 @@ export interface OffsetTracker {
 export function trackOffset(db: Db, id: ConsumerId, saves: OwnSaves): OffsetTracker {
   let seen = 0
   let seenSave: OwnSaves['last']
+  let seekId: string | null = null
+  let isOutdated = false
+  // a consumer that was deleted has lost its id
+  const isNewSeek = (found: string | null): boolean => found !== null && found !== seekId
   return {
+    get seekId() {
+      return seekId
+    },
+    get isOutdated() {
+      return isOutdated
+    },
+    notice(found) {
+      isOutdated ||= isNewSeek(found)
+    },
+    guardSaves() {
+      saves.guard = this
+    },
     async start() {
       seenSave = saves.last
-      return (seen = (await findOffset(db, id)) ?? 0)
+      const found = await findOffset(db, id)
+      seekId = found?.seekId ?? null
+      isOutdated = false
+      return (seen = found?.saved ?? 0)
     },
     async compare(done, next) {
       const { last } = saves
       const expected = Math.max(seen, last === seenSave ? 0 : last!.offset)
       const through = saves.hasAny ? next : 0
-      let saved = await findOffset(db, id)
+      const found = await findOffset(db, id)
+      if (found !== null && isNewSeek(found.seekId)) return { saved: found.saved, isMovedBack: true }
+      let saved = found?.saved ?? null
       // deleting a consumer retires it, and is no seek
       if (saved === null) seen = 0
       // our own save may be in a transaction that is still open, which the lock shows

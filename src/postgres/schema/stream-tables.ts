@@ -122,6 +122,8 @@ export function streamTables(schema: PgSchema) {
       rebuild: bigint('rebuild', { mode: 'number' }),
       /** The highest offset that one of those batches has reached. Events up to it are a replay. */
       appliedThrough: bigint('applied_through', { mode: 'number' }),
+      /** New with each seek back, so that a subscription can tell that from its own rollback (S12); null: there was none. */
+      seekId: uuid('seek_id'),
     },
     (t) => [
       primaryKey({ columns: [t.streamId, t.tenant, t.consumer] }),

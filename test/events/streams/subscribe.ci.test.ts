@@ -418,6 +418,77 @@ describe("a subscription and its consumer's offset", () => {
     expect(await consumer.offset()).toBe(0)
   })
 
+  it.each(['the subscription', 'its handle', 'its handle in a transaction'])(
+    'S12: obeys a seek back while it is busy, and a save through %s does not undo it',
+    async (how) => {
+      const { millrace, stream, consumer, events, publish, first } = await subscribed()
+      const [second, third] = [await publish('second'), await publish('third')]
+      const save = (offset: number): Promise<unknown> => {
+        if (how === 'the subscription') return events.save()
+        if (how === 'its handle') return consumer.save(offset)
+        return millrace.transaction((tx) => consumer.save(offset, { tx }))
+      }
+      for (const seeker of [stream.consumer('c'), consumer]) {
+        await take(events, 1)
+        await seeker.seek(0)
+        expect(await save(second)).toBe(0)
+        expect(await consumer.offset()).toBe(0)
+        expect(await take(events, 1)).toEqual(['first'])
+        expect(await save(first)).toBe(first)
+      }
+      expect(await take(events, 2)).toEqual(['second', 'third'])
+      expect(await save(third)).toBe(third)
+      expect(await events.tryNext()).toBeNull()
+    },
+  )
+
+  it('S12: notices a seek that undoes a save without from in a transaction', async () => {
+    const { millrace, stream, consumer, events, publish, first } = await subscribed()
+    const second = await publish('second')
+    await take(events, 1)
+    await millrace.transaction((tx) => consumer.save(second, { tx }))
+    await stream.consumer('c').seek(first)
+    expect(await events.tryNext()).toMatchObject({ offset: second })
+    expect(await events.save()).toBe(second)
+  })
+
+  it('S12: goes on saving after a seek forward, and after a delete', async () => {
+    const { stream, consumer, events, publish } = await subscribed()
+    await stream.consumer('c').seek(0)
+    const offsets = [await publish('a'), await publish('b'), await publish('c')]
+    await take(events, 3)
+    await stream.consumer('c').seek(offsets[0]!)
+    expect(await events.save()).toBe(offsets[1])
+    await consumer.delete()
+    await consumer.save(0)
+    expect(await take(events, 1)).toEqual(['c'])
+    expect(await events.save()).toBe(offsets[2])
+  })
+
+  it.each(['closed its subscription', 'read a page'])(
+    'S12: a handle saves after a seek once it has %s',
+    async (how) => {
+      const { consumer, events, publish } = await subscribed()
+      const second = await publish('second')
+      await take(events, 1)
+      if (how === 'closed its subscription') events.close()
+      await consumer.seek(0)
+      if (how === 'read a page') await consumer.read()
+      expect(await consumer.save(second)).toBe(second)
+    },
+  )
+
+  it('S12: a loop that is stopped in the middle of an event does not undo a seek with its last save', async () => {
+    const { stream, consumer, events, publish } = await subscribed()
+    const second = await publish('second')
+    await take(events, 1)
+    await stream.consumer('c').seek(0)
+    events.close()
+    expect(await consumer.save(second)).toBe(0)
+    // whatever the handle saves later has nothing to do with that loop
+    expect(await consumer.save(second)).toBe(second)
+  })
+
   it('S12: takes neither an open transaction, a rollback without from nor a delete for a seek', async () => {
     const { millrace, consumer, events, publish } = await subscribed({ types: ['rare'] })
     for (const hasFrom of [true, false]) {
