@@ -1,7 +1,8 @@
 -- Whether a process of the environment p_environment may work on a database. The name and identity come from the
 -- installation row. If the database has a name, it has to match. Without one, it belongs to production. Both only hold in
 -- the place where it was created or adopted. A copy belongs to nobody, and neither does a database into which another
--- installation's rows were loaded.
+-- installation's rows were loaded. Servers that were made from one image have the same identity, so a dump is also told by
+-- the OID of a table.
 --
 -- `dev-or-preview` is a process that isn't live and has no name (J5). It gets a database that is named for development, or
 -- one that shows no sign of production: no other kind of process has declared anything, and no webhooks were there first.
@@ -9,7 +10,8 @@ CREATE OR REPLACE FUNCTION "millrace"."belongs_to_environment"(p_name text, p_id
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  IF EXISTS (SELECT FROM "millrace"."ancestry" a WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i)) THEN
+  IF EXISTS (SELECT FROM "millrace"."ancestry" a
+      WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i) OR a.table_oid <> a.tableoid::bigint) THEN
     RETURN false;
   END IF;
   -- Every claim runs this, and each transaction prepares the expressions that it reaches, so the usual ones are short.

@@ -8,7 +8,7 @@ BEGIN
   IF TG_OP = 'UPDATE' THEN
     DELETE FROM "millrace"."ancestry" a WHERE a.installation_id <> NEW.id;
     INSERT INTO "millrace"."ancestry" (installation_id, database_identity) VALUES (NEW.id, "millrace"."database_identity"())
-      ON CONFLICT (installation_id) DO UPDATE SET database_identity = excluded.database_identity;
+      ON CONFLICT (installation_id) DO UPDATE SET database_identity = excluded.database_identity, table_oid = excluded.table_oid;
   ELSE
     DELETE FROM "millrace"."ancestry" a WHERE a.database_identity = "millrace"."database_identity"();
   END IF;

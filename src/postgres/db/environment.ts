@@ -44,7 +44,8 @@ export async function readOwner(on: Executor): Promise<DatabaseOwner> {
   const [row] = await runQuery<{ id: string; environment: string | null; ours: boolean; copied: boolean }>(
     on,
     sql`select i.id::text as id, i.environment, ${belongsToEnvironment(on)} as ours,
-        coalesce(i.database_identity <> ${qualified(on, 'database_identity')}(), false) as copied
+        coalesce(i.database_identity <> ${qualified(on, 'database_identity')}(), false) or exists (
+          select from ${on.tables.ancestry} a where a.installation_id = i.id and a.table_oid <> a.tableoid::bigint) as copied
       from ${on.tables.installation} i`,
   )
   if (row === undefined)

@@ -47,6 +47,10 @@ export function installationTables(schema: PgSchema) {
     installationId: uuid('installation_id').primaryKey(),
     /** Where the row was written. */
     databaseIdentity: text('database_identity').notNull(),
+    /** This table's OID at that time. A restored dump has another, also on a server that looks like the original's. */
+    tableOid: bigint('table_oid', { mode: 'number' })
+      .notNull()
+      .default(sql.raw(`'"${schema.schemaName}"."ancestry"'::regclass::oid::bigint`)),
     /** The installation was created in a database that showed signs of an earlier one. */
     followsLoss: boolean('follows_loss').notNull().default(false),
   })

@@ -13,7 +13,7 @@ import { resumeWebhook } from '../../../src/webhooks/registry/set-state.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { startProcess } from '../../support/start-process.ts'
-import { waysToCopy } from './support/copies.ts'
+import { canDump, dumpAndRestore, waysToCopy } from './support/copies.ts'
 import { createOriginal, drainOnce, openFor, type Original } from './support/original.ts'
 
 const ports = createSystemPorts()
@@ -90,6 +90,22 @@ it('W7: a Neon branch is told by its id, though a branch has the same server and
   expect(await problemIn('br-parent')).toBeNull()
   expect(await problemIn('br-child')).toContain('is a copy')
   expect(await problemIn('br-parent')).toBeNull()
+  await database.drop()
+})
+
+it.runIf(await canDump())('W7: a dump is a copy on a server that was made from the same image', async () => {
+  const database = await dumpAndRestore(original.database.url)
+  const db = openFor(database, null)
+  // there, the system identifier and the database's OID are the original's
+  await db.drizzle.execute(`update millrace.installation set database_identity = millrace.database_identity();
+    update millrace.ancestry set database_identity = millrace.database_identity()`)
+  await migrate(db, { files: await readMigrationFiles() })
+  expect(await drainOnce(db)).toMatchObject({ webhooks: 0, foreignEnvironment: { environment: null } })
+  expect((await readOwner(db)).problem).toMatch(/is a copy, or was moved.*--keep-identity/)
+  await adoptEnvironment(db, { keepIdentity: true })
+  await db.drizzle.execute('vacuum full millrace.ancestry, millrace.installation')
+  expect((await readOwner(db)).problem).toBeNull()
+  await db.close()
   await database.drop()
 })
 

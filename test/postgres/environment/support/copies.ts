@@ -41,7 +41,7 @@ function dumpVersion(): Promise<number> {
   )
 }
 
-async function dumpAndRestore(url: string): Promise<TestDatabase> {
+export async function dumpAndRestore(url: string): Promise<TestDatabase> {
   const { stdout } = await run('pg_dump', ['--inserts', '--no-owner', url], { maxBuffer: 64 * 1024 * 1024 })
   const copy = await createTestDatabase()
   const client = new pg.Client({ connectionString: copy.url })
