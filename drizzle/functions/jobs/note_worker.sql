@@ -12,7 +12,7 @@ DECLARE
   v_seen_at timestamptz;
 BEGIN
   SELECT r.*, split_part(r.name, ':', 1) AS kind INTO v_own FROM json_to_record(p_worker) AS r (
-    name text, host text, version text, app text, deployment text, jobs text[], refusal text,
+    name text, host text, version text, app text, deployment text, hash text, jobs text[], refusal text,
     "runsForMs" double precision, "pollsForMs" double precision, "sleepsForMs" double precision);
   IF NOT EXISTS (
     SELECT FROM "millrace"."installation" i WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
@@ -29,8 +29,8 @@ BEGIN
     END IF;
   END IF;
   INSERT INTO "millrace"."workers" (
-      name, kind, host, version, app, deployment, jobs, refusal, database_identity, started_at, seen_at, polls_until, sleeps_until)
-    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs, v_own.refusal,
+      name, kind, host, version, app, deployment, hash, jobs, refusal, database_identity, started_at, seen_at, polls_until, sleeps_until)
+    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.hash, v_own.jobs, v_own.refusal,
       "millrace"."database_identity"(), v_now - v_own."runsForMs" * interval '1 ms', v_now,
       v_now + v_own."pollsForMs" * interval '1 ms', v_now + v_own."sleepsForMs" * interval '1 ms')
     ON CONFLICT (name) DO UPDATE

@@ -9,6 +9,7 @@ import type { SendRefusal } from '../../base/errors/send-refusal.ts'
 /** What a process or a drain tells drizzle/functions/jobs/note_worker.sql. */
 export interface WorkerNote extends Pick<ListedWorker, 'name' | 'version' | 'app' | 'deployment' | 'jobs'> {
   host?: string
+  hash?: string | undefined
   /** Since the process has started. */
   runsForMs?: number
   /** For how long it counts as polling, or as sleeping, without another note. Default: not at all. */
@@ -23,13 +24,15 @@ export interface WorkerCode {
   app?: string
   /** The platform's id of the deploy. */
   version?: string
+  /** Of its declarations. */
+  hash?: string
   /** Those that it runs. */
   jobs?: ReadonlyMap<string, unknown> | undefined
 }
 
 export function workerNote(name: string, code: WorkerCode = {}): WorkerNote {
   const jobs = [...(code.jobs?.keys() ?? [])].toSorted()
-  return { name, version, app: code.app || null, deployment: code.version || null, jobs }
+  return { name, version, app: code.app || null, deployment: code.version || null, hash: code.hash, jobs }
 }
 
 /** The processes by name, and then the drains, the latest first (O1). One statement, which writes nothing. */

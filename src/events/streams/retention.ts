@@ -28,13 +28,13 @@ export interface RetentionReport {
 
 /** How many rows a statement deletes, so that none holds locks for long. */
 const stepRows = 1_000
-/** When to look again at events above the horizon, or at a locked stream: a transaction that rolls back wakes nobody. */
+/** When to look again at events above the horizon, or at a locked or disputed stream: neither a rollback nor a process that ends wakes anybody. */
 const heldBackMs = 60_000
 
 /**
  * Deletes events according to the streams' retention, and expired idempotency keys. It works in small steps that
  * never block publishers, and several workers can run it at once. In a database of another environment, it deletes
- * nothing (W7).
+ * nothing (W7). Nor does it delete from a stream of which a running process's code keeps more (J5).
  *
  * The age of an event doesn't count from its own time, because a long transaction commits much later. Instead, each
  * run saves the current horizon. Only events below a horizon that is at least `ageMs` old are deleted, because
@@ -47,10 +47,10 @@ export async function runRetention(db: Db, options: RetentionOptions): Promise<R
   const isOver = (): boolean => (over ||= signal?.aborted === true || clock.now() >= endAt)
   const maySpend = (): boolean => !isOver() && !(over = !mayGoOn())
   let deleted = 0
-  let retryInMs: number | null = null
   const bounds = await retentionBounds(db)
+  let retryInMs = bounds.some(({ isDisputed }) => isDisputed) ? heldBackMs : null
   const trims = bounds
-    .filter(({ first, bound, hasHolds }) => first <= bound || hasHolds)
+    .filter(({ first, bound, hasHolds, isDisputed }) => !isDisputed && (first <= bound || hasHolds))
     .map(({ name, bound }) => {
       let after: number | null = 0
       return async () => {
@@ -131,6 +131,8 @@ interface Bound {
   /** Everything up to here has expired. */
   bound: number
   hasHolds: boolean
+  /** See {@link disputedStreams}. */
+  isDisputed: boolean
   /** When more events will be old enough, or may be below the horizon. */
   dueInMs: number | null
 }
@@ -142,6 +144,7 @@ async function retentionBounds(db: Db): Promise<Bound[]> {
     first: string | null
     bound: string | null
     has_holds: boolean
+    is_disputed: boolean
     due_in_ms: string | null
   }>(db, boundsStatement(db))
   return rows.map((row) => ({
@@ -149,8 +152,28 @@ async function retentionBounds(db: Db): Promise<Bound[]> {
     first: toNumberOrNull(row.first) ?? Infinity,
     bound: toNumber(row.bound ?? 0),
     hasHolds: row.has_holds,
+    isDisputed: row.is_disputed,
     dueInMs: toNumberOrNull(row.due_in_ms),
   }))
+}
+
+/**
+ * A query for the streams of which replaced code keeps more, and still runs. What has replaced it may be a laptop or a preview (J5).
+ * After a real deploy, the shorter retention only waits until the old processes have ended.
+ */
+function disputedStreams(db: Db): SQL {
+  const { deployments, streams, workers } = db.tables
+  return sql`select t.id from ${workers} w
+    cross join lateral (
+      select d.declarations from ${deployments} d where d.hash = w.hash and d.state <> 'current' offset 0) d
+    cross join lateral jsonb_to_recordset(d.declarations -> 'streams') as k (name text, retention jsonb)
+    cross join lateral jsonb_to_record(k.retention) as r ("ageMs" bigint, count bigint, "keepUnread" boolean)
+    cross join lateral (select t.* from ${streams} t where t.name = k.name offset 0) t
+    where w.kind = 'app' and k.retention is not null
+      and (coalesce(t.retain_age_ms < r."ageMs", t.retain_age_ms is not null)
+        or coalesce(t.retain_count < r.count, t.retain_count is not null)
+        or t.drops_unread and r."keepUnread" is not false or r."keepUnread" and not t.keep_unread)
+      and exists (select from ${qualified(db, 'present_workers')}() p where p.o_name = w.name offset 0)`
 }
 
 function boundsStatement(db: Db): SQL {
@@ -176,7 +199,7 @@ function boundsStatement(db: Db): SQL {
       on conflict do nothing
       returning stream_id
     )
-    select s.name, ${hasHolds(db)} as has_holds,
+    select s.name, ${hasHolds(db)} as has_holds, s.id = any (array(${disputedStreams(db)})) as is_disputed,
       (select min(e."offset") from ${storedEvents(db)})::text as first,
       coalesce(greatest(s.mature_horizon, (
         select e."offset" from ${storedEvents(db)}

@@ -12,6 +12,8 @@ export function workerTables(schema: PgSchema) {
     version: text('version').notNull(),
     app: text('app'),
     deployment: text('deployment'),
+    /** Of its declarations, as in `deployments`; null: it has none. */
+    hash: text('hash'),
     jobs: text('jobs').array().notNull(),
     /** Where the row was written. */
     databaseIdentity: text('database_identity').notNull(),

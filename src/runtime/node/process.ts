@@ -76,7 +76,12 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
     onAttempt: setup.onAttempt,
     onPush: setup.onPush,
     onClaim: setup.onClaim,
-    deployment: deployment && { app: deployment.app, version: deployment.version, jobs: own },
+    deployment: deployment && {
+      app: deployment.app,
+      version: deployment.version,
+      hash: deployment.hash,
+      jobs: own,
+    },
     formatKeys: deployment?.formatKeys,
     onRouted: () => passing?.ringForRuns(),
     db: background,

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { withMillrace } from '../../../src/app/adapters/cloudflare.ts'
 import { serverless } from '../../../src/app/adapters/node-serverless.ts'
 import { runCron } from '../../../src/app/adapters/vercel-routes.ts'
@@ -6,8 +6,9 @@ import type { App } from '../../../src/app/entries/node-app.ts'
 import { environmentOf } from '../../../src/app/lifecycle/not-live.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import type { Log } from '../../../src/base/ports/ports.ts'
-import { silentLog } from '../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
+import { runRetention } from '../../../src/events/streams/retention.ts'
 import { appWith } from '../../app/support/apps.ts'
 import { run } from '../../cli/support/run.ts'
 import { createInvocation, hostedApp, stubEnvs } from '../../app/adapters/support/host.ts'
@@ -130,6 +131,35 @@ describe("a developer's machine", () => {
     await declare(app, 'branch').app.start()
     await expect.poll(() => error.mock.calls.join()).toContain("counts as production's")
     expect(error.mock.calls.join()).not.toContain('--environment production')
+  })
+
+  it("J5: a process that looks like a deploy deletes nothing that production's running code keeps", async () => {
+    const database = await createMigratedDatabase()
+    onTestFinished(() => database.drop())
+    const start = async (name: 'production' | 'branch') => {
+      // as in another process: a second start in this one would be a hot reload, which stops the first
+      Reflect.deleteProperty(globalThis, Symbol.for('millrace.started'))
+      const declared = declare(appWith({ DATABASE_URL: database.url }), name)
+      await declared.app.start()
+      return declared
+    }
+    const production = await start('production')
+    await production.orders.publish({ type: 'paid', data: 1 })
+    const { db } = appWith({ DATABASE_URL: database.url }).store
+    const count = async (table: string) =>
+      (await db.drizzle.execute(`select from millrace.${table}`)).rows.length
+    const cleanUp = () => runRetention(db, createSystemPorts())
+    await expect.poll(() => count('workers')).toBe(1)
+    await cleanUp()
+    await db.drizzle.execute(`update millrace.horizon_marks set at = at - interval '48 hours'`)
+    const branch = await start('branch')
+    expect(await stored(database.url)).toEqual(ofBranch)
+    expect(await cleanUp()).toEqual({ deleted: 0, nextDueInMs: 60_000 })
+    expect(await count('events')).toBe(1)
+    // so it was a deploy after all
+    await production.app.close()
+    await expect.poll(() => cleanUp().then(() => count('events'))).toBe(0)
+    await branch.app.close()
   })
 
   it('J5: a script without an id leaves the declarations of a deploy that has one', async () => {
