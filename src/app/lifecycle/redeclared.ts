@@ -1,4 +1,4 @@
-import { isObject } from '../../base/json/is-object.ts'
+import { canonicalJson } from '../../base/json/canonical-json.ts'
 import type { SharedLimit } from '../../work/jobs/shared-limits.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
@@ -114,21 +114,14 @@ function hasAllOf(kind: string, one: unknown, other: unknown): boolean {
 }
 
 function factsOf(kind: string, item: unknown): string[] {
-  if (kind === 'limit') return [textOf((item as SharedLimit).options)]
+  if (kind === 'limit') return [canonicalJson((item as SharedLimit).options)]
   const { retention, origin, types = [], formats } = item as DeclaredStream
   return [
-    ...(retention === undefined ? [] : [textOf(retention)]),
+    ...(retention === undefined ? [] : [canonicalJson(retention)]),
     ...(origin === undefined ? [] : [origin]),
     ...types.map((type) => `type ${type}`),
     ...Array.from(formats?.keys() ?? [], (format) => `format ${format}`),
   ]
-}
-
-/** The same for any order of the fields. */
-function textOf(options: object): string {
-  return JSON.stringify(options, (_, value: unknown) =>
-    isObject(value) ? Object.fromEntries(Object.entries(value).toSorted()) : value,
-  )
 }
 
 /** Two modules may use one name for different things. The texts of their functions can prove that, but never the opposite. */

@@ -1,5 +1,5 @@
 import type { CheckedType } from '../../base/api/event-type.ts'
-import { counted } from '../../base/errors/text.ts'
+import { counted, firstNames } from '../../base/errors/text.ts'
 
 /** Such as `checked 40 recent events, 2 invalid`. */
 export function summarizeCheck(types: readonly CheckedType[]): string {
@@ -15,10 +15,8 @@ export function explainUndescribed(stream: string, types: readonly CheckedType[]
   const found = types.filter(({ undescribed }) => undescribed > 0)
   if (found.length === 0) return null
   const named = found
-    .slice(0, maxNamed)
     .map(({ type, undescribed }) => `"${type}" (${counted(undescribed, 'event')})`)
-  const more = found.length > maxNamed ? ` and ${found.length - maxNamed} more` : ''
-  return `${stream}: the stream doesn't describe ${named.join(', ')}${more}. Correct the publisher's spelling, or describe each type with \`types set\`, which needs no schema`
+  return `${stream}: the stream doesn't describe ${firstNames(named, maxNamed)}. Correct the publisher's spelling, or describe each type with \`types set\`, which needs no schema`
 }
 
 /** Where an event breaks its schema, and how. */
