@@ -23,9 +23,7 @@ BEGIN
       -- this attempt hasn't crashed, and a poll that snoozes for weeks must not collect the crashes of others (Q8)
       lapses = NULL,
       -- the code has seen all steps that have ended: see src/work/steps/replay-mark.ts
-      headers = CASE WHEN EXISTS (SELECT FROM "millrace"."run_entries" e WHERE e.run_id = p_id AND e.kind = 'log')
-        THEN (m.headers::jsonb || jsonb_build_object('millrace-reached', (SELECT l.o_position::text FROM "millrace"."last_step"(p_id) l)))::json
-        ELSE m.headers END
+      headers = (m.headers::jsonb || jsonb_build_object('millrace-reached', (SELECT l.o_position::text FROM "millrace"."last_step"(p_id) l)))::json
     WHERE m.id = p_id RETURNING m.key INTO v_key;
   RETURN v_key;
 END

@@ -60,7 +60,7 @@ function sendCallsOf(job: DeclaredJob): Calls<Sends> {
     return [await Promise.all(messages), copy]
   }
   return {
-    send: { options: 1, wakes: 'queues', prepare: send },
-    sendMany: { options: 1, wakes: 'queues', prepare: sendMany },
+    send: { options: 1, wakes: 'queues', adds: true, prepare: send },
+    sendMany: { options: 1, wakes: 'queues', adds: true, prepare: sendMany },
   }
 }

@@ -223,8 +223,8 @@ export const consumerCalls: Calls<ConsumerHandle<EventMap>> = {
 }
 
 export const streamCalls: Calls<StreamHandle<EventMap>> = {
-  publish: { options: 1, wakes: 'itself' },
-  publishMany: { options: 1, wakes: 'itself' },
+  publish: { options: 1, wakes: 'itself', adds: true },
+  publishMany: { options: 1, wakes: 'itself', adds: true },
   // a shorter retention makes trimming due
   configure: { options: 1, wakes: 'all' },
   trim: { options: 1, wakes: 'nobody' },

@@ -6,6 +6,7 @@ import { lending } from './adapters/lend.ts'
 import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
 import { copyArguments } from './copy-arguments.ts'
+import { refusedRepeat } from './guard-repeats.ts'
 import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
 import { assertJoined, assertNoBareTx, besideTransaction } from './open-transaction.ts'
@@ -24,6 +25,8 @@ export interface Call {
   wakes?: 'all' | 'queues' | 'itself' | 'nobody'
   /** Whether a consumer's replay must not repeat it: see guard-writes.ts. Default: whether it is a write. */
   sends?: boolean
+  /** It adds events or messages, so the replay of a run must not repeat it: see guard-repeats.ts. */
+  adds?: true
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
@@ -145,6 +148,8 @@ function enter<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
+  const repeat = call.adds && refusedRepeat(name, given)
+  if (repeat !== undefined) return repeat
   const options = optionsOf(call, given)
   const tx = options?.tx
   const isWrite = call.wakes !== undefined

@@ -4,6 +4,7 @@ import type { Log } from '../../base/ports/ports.ts'
 import { assertTransaction, isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { withoutCallers } from './adapters/loan.ts'
+import { outsideReplays } from './guard-repeats.ts'
 import { assertPartOfBatch } from './part-of-batch.ts'
 
 /** A transaction whose work is running. */
@@ -37,7 +38,7 @@ export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
 
 /** Runs what only happens to start in a transaction, such as a worker or the app's log. Its calls aren't checked, and can't fail the transaction. */
 export function outsideTransactions<T>(work: () => T): T {
-  return context.exit(() => withoutCallers(work))
+  return context.exit(() => withoutCallers(() => outsideReplays(work)))
 }
 
 /** A log that may publish its lines, wherever they are written. */

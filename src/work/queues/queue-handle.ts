@@ -161,8 +161,8 @@ export interface QueueParts {
 }
 
 export const queueCalls: Calls<QueueHandle<unknown>> = {
-  send: { options: 1, wakes: 'queues' },
-  sendMany: { options: 1, wakes: 'queues' },
+  send: { options: 1, wakes: 'queues', adds: true },
+  sendMany: { options: 1, wakes: 'queues', adds: true },
   update: { options: 2, wakes: 'queues' },
   redrive: { options: 0, wakes: 'queues' },
   // frees a key

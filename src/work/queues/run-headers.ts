@@ -21,7 +21,7 @@ export const outputHeader = 'millrace-output'
 /** A claim adds it for a run with `finishWithinMs`. It isn't stored. */
 export const timeLeftHeader = 'millrace-time-left-ms'
 
-/** The position of the last step that a run with logs had seen when it was suspended: see src/work/steps/replay-mark.ts. */
+/** The position of the last step that a run had seen when it was suspended: see src/work/steps/replay-mark.ts. */
 export const reachedHeader = 'millrace-reached'
 
 /** An alert has led to this run or event: see src/app/jobs/alert-mark.ts. */

@@ -19,7 +19,7 @@ export interface TopicHandle<Data> {
 }
 
 export const topicCalls: Calls<TopicHandle<unknown>> = {
-  publish: { options: 1, wakes: 'queues' },
+  publish: { options: 1, wakes: 'queues', adds: true },
   bind: { options: 1, wakes: 'nobody' },
   unbind: { options: 1, wakes: 'nobody' },
   queues: { options: 0 },

@@ -10,14 +10,14 @@ import { assertOneAttempt } from './at-most-once.ts'
 import { BranchOrder } from './branch-order.ts'
 import { checkSignal } from './check-signal.ts'
 import { warnOfDroppedStep } from './dropped-step.ts'
-import { asFinal, isFinal, reasonOf, stepFailed } from './give-up.ts'
+import { asFinal, giveUp, isFinal, reasonOf, stepFailed } from './give-up.ts'
 import { Journal, type Entry, type JournalParts } from './journal.ts'
 import { runLimits, savedValue } from './limits.ts'
 import { beginWait, hasTimedOut, performStep, type Reached, type Stage } from './perform-step.ts'
-import { replayedThrough } from './replay-mark.ts'
+import { replayedThrough, suspendedAt } from './replay-mark.ts'
 import { Replay } from './replay.ts'
 import { SlotWaits } from './slots.ts'
-import { enclosingAttempt, StepAttempt } from './step-attempt.ts'
+import { enclosingAttempt, originalAttempt, StepAttempt } from './step-attempt.ts'
 import { StepFailures } from './step-failures.ts'
 import { maxNumberedLength, StepNames } from './step-names.ts'
 import { StepPlaces } from './step-places.ts'
@@ -158,7 +158,7 @@ export class Execution {
     await this.#journal.load()
     this.#endedBefore = this.#journal.ended.length
     this.replayedThrough = replayedThrough(this.#parts.message, this.#journal)
-    this.replay = new Replay(this.#journal.reachedSteps(), this.#journal.seen)
+    this.replay = new Replay(this.#journal.reachedSteps(), this.#journal.seen, suspendedAt(this.#parts.message, this.#journal))
     this.#turn()
     return !this.#hasEnded
   }
@@ -221,6 +221,17 @@ export class Execution {
     }
     this.#takeTurn()
     return promise
+  }
+
+  /** The code publishes or sends. If an earlier attempt has done that, the run fails, and this returns why. */
+  readonly refuseRepeat = (call: string): Error | undefined => {
+    if (this.#hasEnded || !this.replay.repeats(this.#seen) || originalAttempt(this.#parts.message)) return undefined
+    const error = giveUp(
+      `${call} is outside of a step, so it would happen again each time the run continues. Move it into step.run, or into step.transaction with { tx }`,
+    )
+    this.#failWith(error)
+    this.#takeTurn()
+    return error
   }
 
   /** The code has reported its progress. */
@@ -543,16 +554,17 @@ export class Execution {
     this.#fail(step.name, error)
   }
 
-  /** It replaces an error of the code that would be retried. */
   #fail(name: string, error: unknown): void {
+    this.#failWith(stepFailed(name, isMillraceError(error) ? error.message : describeError(error)))
+  }
+
+  /** It replaces an error of the code that would be retried. */
+  #failWith(error: MillraceError): void {
     this.rejectedSignal = undefined
     this.#journal.dropWaits()
     this.#slotWaits?.cancel()
     if (this.#ending?.how === 'threw' && isFinal(this.#ending.error)) return
-    this.#ending = {
-      how: 'threw',
-      error: stepFailed(name, isMillraceError(error) ? error.message : describeError(error)),
-    }
+    this.#ending = { how: 'threw', error }
   }
 
   #interrupt(): void {

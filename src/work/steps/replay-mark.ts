@@ -16,11 +16,16 @@ const workKinds = new Set(['run', 'transaction', 'batch'])
  */
 export function replayedThrough(message: ClaimedMessage, journal: Pick<Journal, 'ended' | 'seen'>): number {
   const { ended, seen } = journal
-  // a retry of a failed run takes positions back
-  const suspendedAt = Math.min(Number(message.headers?.[reachedHeader] ?? -1), ended.at(-1)?.position ?? 0)
   // unlike a wait, such a step only ends while the code runs
   const lastWork = ended.findLast(({ kind }) => workKinds.has(kind))?.position ?? 0
-  return Math.max(suspendedAt >= 0 ? suspendedAt : -1, lastWork - 1, seen > 0 ? seen : -1)
+  return Math.max(suspendedAt(message, journal), lastWork - 1, seen > 0 ? seen : -1)
+}
+
+/** The highest position that the code had seen when the run was last suspended; -1: none is known. */
+export function suspendedAt(message: ClaimedMessage, { ended }: Pick<Journal, 'ended'>): number {
+  // a retry of a failed run takes positions back
+  const position = Math.min(Number(message.headers?.[reachedHeader] ?? -1), ended.at(-1)?.position ?? 0)
+  return position >= 0 ? position : -1
 }
 
 /** The messages of the lines that the handler has logged outside of steps. One statement. */

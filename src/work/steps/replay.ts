@@ -7,19 +7,26 @@ export class Replay {
   /** What the code had seen when it reached each step. */
   readonly #seen: ReadonlyMap<string, number>
   readonly #lastSeen: number
+  readonly #suspendedAt: number
   /** How many of the steps that were reached last are still ahead. */
   #ahead = 0
   #reached = 0
 
-  constructor(seen: ReadonlyMap<string, number> = new Map(), lastSeen: number = 0) {
+  constructor(seen: ReadonlyMap<string, number> = new Map(), lastSeen: number = 0, suspendedAt: number = -1) {
     this.#seen = seen
     this.#lastSeen = lastSeen
+    this.#suspendedAt = suspendedAt
     for (const position of seen.values()) if (position === lastSeen) this.#ahead++
   }
 
   /** The code hasn't got to where the run was. It never will, if that step was removed. */
   get isBehind(): boolean {
     return this.#ahead > 0
+  }
+
+  /** Whether code that has seen this position ran before, and then went on to a step or waited for one. */
+  repeats(seen: number): boolean {
+    return seen <= this.#suspendedAt || (this.isBehind && seen <= this.#lastSeen)
   }
 
   knows(name: string): boolean {

@@ -1,4 +1,5 @@
 import { forLog } from '../../base/errors/bare-error.ts'
+import { guardRepeats } from '../../postgres/db/guard-repeats.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
@@ -271,7 +272,7 @@ class RunAttempt implements RunContext, Caller {
       if (instead !== undefined) return instead
     }
     if (around !== undefined) return this.#runAround(around)
-    void this.#start()
+    this.#start()
     return this.#checkResult(await this.#ended)
   }
 
@@ -298,7 +299,7 @@ class RunAttempt implements RunContext, Caller {
       await runAround(around, parts, async () => {
         if (hasTimedOut(host)) throw host.signal.reason
         hasStarted = true
-        void this.#start()
+        this.#start()
         ending = this.#checkResult(await this.#endedInTime())
         if (ending.how === 'threw' || ending.how === 'refused') throw ending.error
         if (ending.how !== 'returned') return undefined
@@ -335,7 +336,16 @@ class RunAttempt implements RunContext, Caller {
     })
   }
 
-  async #start(): Promise<void> {
+  /** Only a run with saved steps gets a context, because before Node 24 that slows down every promise. */
+  #start(): void {
+    if (this.#execution === undefined) return void this.#callToEnd()
+    void guardRepeats(this.#execution.refuseRepeat, () => {
+      void this.#callToEnd()
+      return this.#ended
+    })
+  }
+
+  async #callToEnd(): Promise<void> {
     // it may get stuck before it reads `step`
     if (this.#parts.traps.wasSuspended) this.#watch()
     let ending: Ending
