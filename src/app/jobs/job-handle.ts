@@ -27,7 +27,9 @@ export function createJob(runtime: Runtime, job: DeclaredJob): Job {
     token: (run, options) => runToken(runtime, name, run, options),
     result: (run, options) => runResult(runtime, name, run, options),
     [callable]: {
-      message: async (data, options) => encodeMessages([await messageOf(job, { ...options, data }, '')])[0]!,
+      // a call has no dedupe key, and starts exactly one run
+      message: async (data, options) =>
+        encodeMessages([await messageOf(job, { ...options, dedupeKey: null, data }, '')])[0]!,
     },
   }
   return {

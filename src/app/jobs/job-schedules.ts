@@ -37,7 +37,7 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
     const { data, ...rest } = schedule
     const stored = { ...rest, target, dataText: await checkedText(job, data) }
     // a schedule has no dedupe key, and fires once for each time
-    job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
+    job.assertKeys?.({ ...rest, dedupeKey: null }, () => JSON.parse(stored.dataText), '')
     return [await storedNamesOf(target.name, name, schedule.tenant ?? undefined), stored, options]
   }
   return {

@@ -10,8 +10,9 @@ import type { DeclaredJob } from '../lifecycle/declared.ts'
 import { assertNoHookClash, endHookOf } from './end-hook.ts'
 import { createJob } from './job-handle.ts'
 import { assertSignals } from './job-signals.ts'
-import type { Job, JobOptions } from './job-types.ts'
+import type { Job, JobOptions, Variables } from './job-types.ts'
 import { createJobWarnings } from './job-warnings.ts'
+import { keysCheckOf } from './sent-keys.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 import { selectionFields } from '../streams/app-stream.ts'
 
@@ -62,7 +63,8 @@ export function declareJob(
     runOptions,
     cancelKey,
     needsEvent,
-    warnings: createJobWarnings(runtime.ports.log, name, options),
+    warnings: createJobWarnings(runtime.ports.log, name),
+    assertKeys: keysCheckOf(name, options, () => runtime.open().env as Variables),
   }
   const hook = onEnd && endHookOf(job, onEnd)
   assertNoHookClash(runtime.declared, name, hook)

@@ -1,4 +1,5 @@
-import { withSerializedData } from '../../base/json/json-text-of.ts'
+import { Serialized, withSerializedData } from '../../base/json/json-text-of.ts'
+import { parseData } from '../../base/json/parse-data.ts'
 import type { ServedJob } from '../../server/http/context.ts'
 import { withJobDefaults } from '../../work/queues/send-arguments.ts'
 import { assertOneAttempt } from '../../work/steps/at-most-once.ts'
@@ -13,16 +14,22 @@ export type NewRun = RunOptions & { data: unknown }
 
 /** @param at the prefix for names in errors */
 export async function messageOf(
-  { declaration, input, needsEvent, warnings }: DeclaredJob,
+  { declaration, input, needsEvent, assertKeys }: DeclaredJob,
   run: NewRun,
   at: string,
 ): Promise<MessageOf<unknown>> {
   if (needsEvent) throw onlyOnEvents(declaration.name)
-  warnings?.checkSent?.(run)
   const message = withAlertMark(withJobDefaults(declaration, run))
   if (declaration.atMostOnce) assertOneAttempt(message.maxAttempts, `${at}maxAttempts`)
-  if (input === undefined) return withSerializedData({ ...message, data: run.data ?? null })
-  return checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))
+  const { key, dedupeKey, tenant } = run
+  const written =
+    input === undefined
+      ? withSerializedData({ ...message, data: run.data ?? null })
+      : await checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))
+  const { data } = written
+  // the write reports any other data
+  if (data instanceof Serialized) assertKeys?.({ key, dedupeKey, tenant }, () => parseData(data.text), at)
+  return written
 }
 
 /** Lets the HTTP API of an app start runs as `send` does. */

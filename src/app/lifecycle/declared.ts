@@ -8,6 +8,7 @@ import type { ConsumerCode } from '../../work/consumers/run-consumer.ts'
 import type { ConsumerOptions } from '../consumers/consumer-types.ts'
 import type { JobOptions, JobRun } from '../jobs/job-types.ts'
 import type { JobWarnings } from '../jobs/job-warnings.ts'
+import type { AssertKeys } from '../jobs/sent-keys.ts'
 import type { DescribedEvent } from '../streams/stream-types.ts'
 
 /** For a stream whose events Millrace itself writes. */
@@ -37,6 +38,7 @@ export interface DeclaredJob extends Pick<
   /** Its handler's type promises an event. */
   needsEvent: boolean
   warnings?: JobWarnings
+  assertKeys?: AssertKeys | undefined
   /** This job only runs the hook of another, and never calls `run`: see src/app/jobs/end-hook.ts. */
   onEnd?: JobOptions['onEnd']
   /** This job runs a consumer, whose handler is `run`: see src/app/consumers/consumer.ts. */

@@ -51,7 +51,7 @@ export function planCallMany<Input>(
       validateMessage({ ...options, dataText: 'null' })
       if (inputs.length === 0) return { state: 'succeeded', result: '[]' }
       const { total, ...packed } = await pack([...inputs], (input, index) =>
-        messageFor(input, { ...options, key: keyOf(input, index) ?? undefined }, traceparent),
+        messageFor(input, { ...options, key: keyOf(input, index) }, traceparent),
       )
       return { job, ...packed, fanOut: { concurrency, allSettled, total } }
     },

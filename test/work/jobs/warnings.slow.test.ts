@@ -8,7 +8,7 @@ const start = usePlatform()
 const input = z.object({ n: z.number(), org: z.string() })
 
 describe.each(ways)('in %s', (_name, way) => {
-  it('J6, J7: a job with on and input is called too, and each lost key is logged once', async () => {
+  it('J6, J7: a job with on and input is called too, and an event of cancelOn without a key is logged once', async () => {
     const ran: number[] = []
     const app = await startEventApp(start, way, (app) => {
       const installs = installsOf(app)
@@ -24,6 +24,7 @@ describe.each(ways)('in %s', (_name, way) => {
           'sync',
           sync,
           [8, 9].map((n) => ({ ...data, n })),
+          { key: ({ n, org }) => (n === 8 ? org : null) },
         ),
       )
       app.job('undefined', { cancelOn, cancelKey: () => undefined }, () => {})
@@ -31,19 +32,16 @@ describe.each(ways)('in %s', (_name, way) => {
     })
     const warnings = (): string[] =>
       app.platform.logs
-        .filter(({ message }) => /^A run that was sent|cancelOn has no key/.test(message))
+        .filter(({ message }) => /cancelOn has no key/.test(message))
         .map(({ facts }) => facts as Record<string, string>)
-        .map(({ job, option, type }) => `${job} ${option ?? type}`)
+        .map(({ job, type }) => `${job} ${type}`)
     await app.publish(installed(1))
-    expect([ran.toSorted(), warnings()]).toEqual([
-      [1, 8, 9],
-      ['sync key', 'sync dedupeKey'],
-    ])
+    expect([ran.toSorted(), warnings()]).toEqual([[1, 8, 9], []])
     await app.publish(removed(2, 'acme', { key: 'acme' }))
     expect(warnings()).not.toContain('sync removed')
     await app.publish(removed(3), removed(4))
     expect(warnings().filter((one) => one === 'sync removed')).toHaveLength(1)
-    expect(new Set(warnings().slice(2))).toEqual(new Set(['undefined removed', 'sync removed']))
+    expect(new Set(warnings())).toEqual(new Set(['undefined removed', 'sync removed']))
   })
 })
 
@@ -57,7 +55,17 @@ it.each<[string, Pick<JobOptions, 'runOptions' | 'keyConcurrency' | 'keyRateLimi
     { key: null, dedupeKey: 'b' },
     [],
   ],
-  ['nothing by a filter', { runOptions: ({ event }) => event.key === 'a' }, {}, []],
+  ['nothing by a filter', { runOptions: ({ data }) => data === 1 && { priority: 1 } }, {}, []],
+  ['nothing if it has the only key', { runOptions: () => ({ key: 'a' }) }, { key: 'a' }, []],
+  [
+    'the key of a helper',
+    { runOptions: ({ data }) => Object.fromEntries([['key', `${data}`]]) },
+    {},
+    ['key'],
+  ],
+  ['what needs the event', { runOptions: ({ event }) => ({ key: event.type }) }, { key: 'a' }, ['dedupeKey']],
+  ['what comes later', { runOptions: () => Promise.reject(new Error('down')) }, {}, ['key']],
+  ['nothing if it says so', { runOptions: async () => ({ key: 'a' }) }, { key: null, dedupeKey: null }, []],
   [
     'nothing if the key limits nothing',
     { runOptions: () => ({ key: 'a' }), keyConcurrency: Infinity },
@@ -66,14 +74,21 @@ it.each<[string, Pick<JobOptions, 'runOptions' | 'keyConcurrency' | 'keyRateLimi
   ],
   ["the limit of the event's key", { keyConcurrency: 2 }, {}, ['key']],
   ['nothing without options', {}, {}, []],
-])('a run that is sent loses %s', async (_what, options, run, expected) => {
-  const lost: unknown[] = []
-  const warn = ({ option }: { option?: unknown }): void => void (option && lost.push(option))
+])('J6: a run that is sent is refused for %s', async (_what, options, run, expected) => {
+  const lost = (call: Promise<unknown>): Promise<unknown[]> =>
+    call.then(
+      () => [],
+      ({ details }) => [details.field],
+    )
   const { db } = (await start({ queue: {} })).store
-  const app = defineApp({ db, log: { debug() {}, info() {}, warn, error() {} } })
+  const app = defineApp({ db })
   const job: Job = app.job('sync', { ...options, on: installsOf(app).on(), input: z.unknown() }, () => {})
-  await job.send(1, run)
-  await job.sendMany([{ data: 2, ...run }])
+  const { key } = run as { key?: string }
+  const results = [
+    await lost(job.send(1, run)),
+    await lost(job.sendMany([{ data: 2, ...run }])),
+    await lost(job.schedule('daily', { cron: '0 0 * * *', data: 3, key })),
+  ]
   await app.close()
-  expect(lost).toEqual(expected)
+  expect(results).toEqual([expected, expected, expected.filter((field) => field === 'key')])
 })

@@ -46,6 +46,7 @@ function StartForm(props: { job: string; input: keyof typeof descriptions; close
       const id = await client.job(job).start({
         data: unrounded(json('data'), 'data'),
         key: text('key') || undefined,
+        dedupeKey: null,
         tenant: text('tenant') || undefined,
         unchecked: given.has('unchecked'),
       })
