@@ -51,7 +51,8 @@ const correct = {
     1,
   ],
   'in a transaction step that is retried': [
-    ({ step, publish }) => step.transaction('tell', async (tx, context) => (await publish({ tx }), failOnce(context))),
+    ({ step, publish }) =>
+      step.transaction('tell', async (tx, context) => (await publish({ tx }), failOnce(context))),
     1,
   ],
   'with an idempotency key': [
@@ -101,9 +102,9 @@ describeBothWays((open) => {
       (keys) => other.sendMany([{ data: null, ...keys }]),
       (keys) => queue.send({ data: 1, ...keys }),
       (keys) => queue.sendMany([{ data: 1, ...keys }]),
-      (keys) => topic.publish({ data: 1, ...keys }),
+      (keys) => topic.publish([{ data: 1, ...keys }]),
     ]
-    const job = app.job(uniqueName(), {}, async ({ data, step }) => {
+    const job = app.job(uniqueName(), quick, async ({ data, step }) => {
       await sends[data.at]!(data.keys)
       await rest(step)
     })
