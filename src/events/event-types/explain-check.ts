@@ -14,8 +14,7 @@ const maxNamed = 5
 export function explainUndescribed(stream: string, types: readonly CheckedType[]): string | null {
   const found = types.filter(({ undescribed }) => undescribed > 0)
   if (found.length === 0) return null
-  const named = found
-    .map(({ type, undescribed }) => `"${type}" (${counted(undescribed, 'event')})`)
+  const named = found.map(({ type, undescribed }) => `"${type}" (${counted(undescribed, 'event')})`)
   return `${stream}: the stream doesn't describe ${firstNames(named, maxNamed)}. Correct the publisher's spelling, or describe each type with \`types set\`, which needs no schema`
 }
 

@@ -1,3 +1,4 @@
+import { guardRepeats } from '../../postgres/db/guard-repeats.ts'
 import { soon } from '../../postgres/db/share-statement.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
@@ -125,6 +126,7 @@ export class Execution {
   /** Once it is set, no step starts or settles. */
   #ending: Ending | undefined
   #hasEnded = false
+  #endGuard: (() => void) | undefined
 
   constructor(parts: ExecutionParts) {
     const { job, host, message, ports, save, startedAt, around } = parts
@@ -223,9 +225,23 @@ export class Execution {
     return promise
   }
 
+  /** Starts the job's function. Only its replay gets a context, because before Node 24 that slows down every promise. */
+  start(call: () => void): void {
+    if (!this.replay.repeats(0)) return call()
+    void guardRepeats(
+      this.#refuseRepeat,
+      () =>
+        new Promise<void>((resolve) => {
+          this.#endGuard = resolve
+          call()
+        }),
+    )
+  }
+
   /** The code publishes or sends. If an earlier attempt has done that, the run fails, and this returns why. */
-  readonly refuseRepeat = (call: string): Error | undefined => {
-    if (this.#hasEnded || !this.replay.repeats(this.#seen) || originalAttempt(this.#parts.message)) return undefined
+  readonly #refuseRepeat = (call: string): Error | undefined => {
+    if (this.#hasEnded || !this.replay.repeats(this.#seen) || originalAttempt(this.#parts.message))
+      return undefined
     const error = giveUp(
       `${call} is outside of a step, so it would happen again each time the run continues. Move it into step.run, or into step.transaction with { tx }`,
     )
@@ -406,6 +422,7 @@ export class Execution {
     this.replay.settle(step.name)
     this.#order.settle(position)
     this.#seen = Math.max(this.#seen, position)
+    if (!this.replay.repeats(this.#seen)) this.#endGuard?.()
     if (entry.index < this.#endedBefore) this.#unawaited.noteReplay(step, entry.state === 'failed')
     if (entry.state === 'failed') {
       this.#seenFailure = Math.max(this.#seenFailure, position)
@@ -606,6 +623,7 @@ export class Execution {
   #end(ending: Ending): void {
     this.#ending = ending
     this.#hasEnded = true
+    this.#endGuard?.()
     const { traps, message } = this.#parts
     this.#alarm.cancel()
     this.#slotWaits?.cancel()

@@ -1,5 +1,4 @@
 import { forLog } from '../../base/errors/bare-error.ts'
-import { guardRepeats } from '../../postgres/db/guard-repeats.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
@@ -336,13 +335,9 @@ class RunAttempt implements RunContext, Caller {
     })
   }
 
-  /** Only a run with saved steps gets a context, because before Node 24 that slows down every promise. */
   #start(): void {
-    if (this.#execution === undefined) return void this.#callToEnd()
-    void guardRepeats(this.#execution.refuseRepeat, () => {
-      void this.#callToEnd()
-      return this.#ended
-    })
+    if (this.#execution === undefined) void this.#callToEnd()
+    else this.#execution.start(() => void this.#callToEnd())
   }
 
   async #callToEnd(): Promise<void> {

@@ -116,7 +116,7 @@ describe.each(Object.entries(ways))('with the newer code in %s', (_, start) => {
     async (_lost, _locked, old, lock) => {
       const open = versions()
       const web = open(({ id }) => ({ dedupeKey: id, ...old }))
-      await web.job.send({ id: 'ahead', n: 0 }, { key: 'old', delayMs: hour })
+      await web.job.send({ id: 'ahead', n: 0 }, { key: 'old', dedupeKey: null, delayMs: hour })
       const { id } = (await web.job.get(await web.publish('a', 1)))!
       const tx = await begin()
       await tx.query(`select ${lock} from millrace.messages where id = $1`, [id])
@@ -288,7 +288,7 @@ async function besideWorker(choose: Choose, options: Limits = {}) {
   const web = open(choose)
   await open(asked).app.start()
   // so that the worker has caught up, and claims
-  await web.job.result((await web.job.send({ id: 'first', n: 0 })).id)
+  await web.job.result((await web.job.send({ id: 'first', n: 0 }, { key: null, dedupeKey: null })).id)
   return { web, asked, goOn }
 }
 
@@ -316,7 +316,12 @@ it('Q13: a run that is sent after a call replaces the runs of earlier events', a
   const web = open(debounce)
   for (const n of [1, 2]) await web.job.get(await web.publish('a', n))
   const data = { id: 'a', n: 3 }
-  const { id } = await web.job.send(data, { dedupeKey: 'a', dedupeMode: 'debounce', delayMs: hour })
+  const { id } = await web.job.send(data, {
+    key: null,
+    dedupeKey: 'a',
+    dedupeMode: 'debounce',
+    delayMs: hour,
+  })
   await open(debounce).app.start()
   expect(await web.settled()).toEqual(['1 cancelled', '2 cancelled', 'undefined queued'])
   expect(await web.job.get({ dedupeKey: 'a' })).toMatchObject({ id })

@@ -1,10 +1,13 @@
 // A run that continues calls its handler from the top, also what that publishes or sends outside of steps.
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it } from 'vitest'
+import { retryAfter } from '../../../src/app/entries/node-app.ts'
 import { uniqueName } from './support/app-hosts.ts'
 import { describeBothWays } from './support/both-ways.ts'
 
 const quick = { maxAttempts: 3, backoff: { baseMs: 1, maxMs: 1 } }
+/** Long enough for the run to leave its worker first. */
+const parksMs = 1000
 const ignore = () => {}
 const rest = (step, ms = 30) => step.sleep('rest', ms)
 
@@ -14,7 +17,10 @@ function failOnce({ attempt }: { attempt: number }): void {
 
 const mistakes = {
   'before a sleep': async ({ step, publish }) => (await publish(), rest(step)),
-  'before a retried step': async ({ step, publish }) => (await publish(), step.run('ship', failOnce)),
+  'before a retried step': async ({ step, publish }) => (
+    await publish(),
+    step.run('ship', () => Promise.reject(retryAfter(parksMs)))
+  ),
   'between steps, before a retry of the handler': async (run) => {
     await run.step.run('pack', ignore)
     await run.publish()
@@ -22,7 +28,7 @@ const mistakes = {
     failOnce(run)
   },
   'at the end of a branch': ({ step, publish }) =>
-    Promise.all([step.run('pack', ignore).then(() => publish()), rest(step, 400)]),
+    Promise.all([step.run('pack', ignore).then(() => publish()), rest(step, parksMs)]),
   caught: async ({ step, publish }) => (await publish().catch(ignore), rest(step)),
   'not awaited': ({ step, publish }) => (void publish(), rest(step)),
   'in a transaction of its own': async ({ step, publish, app }) => {

@@ -50,6 +50,7 @@ export const withoutScene: Record<string, Sample[]> = {
     ['jobs/progress.md', 'files.entries()'],
     ['jobs/progress.md', 'reply.fullStream'],
     ['jobs/steps.md', 'for (const wait of'],
+    ['jobs/steps.md', 'for (const user of'],
   ],
   'the loop is inside a batch of a consumer, which test/system/chaos runs with two workers and kills': [
     ['events/consumers.md', 'defineApp()'],
