@@ -11,26 +11,34 @@ DECLARE
   v_depth CONSTANT integer := 50;
   v_holder record;
   v_ids bigint[];
+  v_holds_key boolean := false;
+  v_is_sure boolean := true;
 BEGIN
   FOR v_holder IN
     SELECT c.* FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.o_key IS NOT NULL
       AND (SELECT "millrace"."key_places"(q.key_concurrency, q.key_order) FROM "millrace"."queues" q WHERE q.id = c.o_queue_id) IS NULL
   LOOP
+    v_holds_key := true;
     CONTINUE WHEN "millrace"."runs_behind"(p_id, v_holder.o_queue_id, v_holder.o_key, v_depth) IS NULL;
     -- without the lock, two runs of one caller that are parked together would each take the other for its way out
     IF pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\n' || v_holder.o_id))
       AND (SELECT bool_and(c.o_is_parked) FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.ordinality <= v_holder.ordinality) THEN
       v_ids := "millrace"."runs_behind"(v_holder.o_id, v_holder.o_queue_id, v_holder.o_key, v_depth);
       CONTINUE WHEN v_ids IS NULL;
-      CONTINUE WHEN v_ids <@ "millrace"."cancel_runs"(array_remove(v_ids, NULL), format(
-        'it can never start: its key puts it behind run %s, which waits for it. Call it with another key, or give its job keyOrder: false',
-        v_holder.o_id), false, false, false);
+      CONTINUE WHEN v_ids <@ "millrace"."cancel_runs"(array_remove(v_ids, NULL),
+        "millrace"."circular_reason"(v_holder.o_id), false, false, false);
     END IF;
-    -- A caller may be parked at this moment without seeing this run, a lock was busy, or a fan-out has yet to get there. That can
+    v_is_sure := false;
+  END LOOP;
+  IF v_holds_key THEN
+    v_is_sure := "millrace"."cancel_deadlocked_calls"(p_id) AND v_is_sure;
+  END IF;
+  IF NOT v_is_sure THEN
+    -- Another run may be parked at this moment without seeing this one, a lock was busy, or a fan-out has yet to get there. That can
     -- take days, so it looks ever more rarely (R6).
     UPDATE "millrace"."messages" m SET due_at = least(m.due_at, clock_timestamp() + greatest(interval '5 seconds', (
         SELECT least(interval '1 hour', clock_timestamp() - max(s.started_at)) FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.position IS NULL)))
       WHERE m.id = p_id AND m.state || '' = 'delayed';
-  END LOOP;
+  END IF;
 END
 $$;

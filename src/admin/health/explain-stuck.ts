@@ -66,7 +66,7 @@ function wordsFor({
     case 'key':
       return [
         'behind a run of the same key that waits without a timeout',
-        `\`millrace jobs steps ${name} ${example}\` shows what one waits for, and \`millrace jobs cancel ${name} ${example}\` ends it. If it is a signal, send it, and give the \`waitFor\` a \`timeoutMs\`. If runs call each other's keys, they deadlock: use other keys, or \`keyOrder: false\`.`,
+        `\`millrace jobs steps ${name} ${example}\` shows what one waits for, and \`millrace jobs cancel ${name} ${example}\` ends it. If it is a signal, send it, and give the \`waitFor\` a \`timeoutMs\`. If runs call each other's keys, use other keys, or \`keyOrder: false\`.`,
       ]
     case 'redrive':
       return [

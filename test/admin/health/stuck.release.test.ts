@@ -171,7 +171,7 @@ it('O2: what no time will move is named, and long waits that end by themselves a
   }
 })
 
-it('O2: runs behind a fan-out that waits for a signal, and runs that call each other, are named', async () => {
+it('O2: runs behind a fan-out that waits for a signal, and runs that call each other unnoticed, are named', async () => {
   const { platform } = await startWith({ queue: {} }, (app) => {
     const ask = app.job('ask', {}, ({ step }) => step.waitFor('answer'))
     const nap = app.job('nap', {}, ({ step }) => step.sleep('long', days(300)))
@@ -186,12 +186,27 @@ it('O2: runs behind a fan-out that waits for a signal, and runs that call each o
   const { store } = platform
   for (const job of ['nap', 'ask-all', 'nap-all', 'behind-nap'])
     await store.queue(job).sendMany([1, 2].map((data) => ({ data, key: 'k' })))
-  await store.queue('pay').sendMany([
+  const crossed = [
     { key: 'ada', data: 'bob' },
     { key: 'bob', data: 'ada' },
-  ])
+  ]
+  await store.queue('pay').sendMany(crossed)
   await platform.advance(days(8))
-  expect(await named(platform)).toEqual(['warn ask-all key 1', 'warn pay key 2'])
+  expect(await named(platform)).toEqual(['warn ask-all key 1'])
+  expect(await store.queue('pay').stats()).toMatchObject({ ready: 0, delayed: 0, blocked: 0 })
+
+  // a cycle that is too long to be found, or that an earlier release has left
+  const [original] = await platform.sql<{ text: string }>(
+    `select pg_get_functiondef('millrace.cancel_deadlocked_calls'::regproc) as text`,
+  )
+  await platform.sql(
+    `create or replace function millrace.cancel_deadlocked_calls(p_id bigint) returns boolean return true`,
+  )
+  await store.queue('pay').sendMany(crossed)
+  await platform.advance(60_000)
+  await platform.sql(original!.text)
+  await platform.advance(days(8))
+  expect(await named(platform)).toContain('warn pay key 2')
 
   const { advice } = (await readStuck(store.db)).find(({ name }) => name === 'pay')!
   await follow(platform, /jobs cancel pay \d+/.exec(advice)![0])

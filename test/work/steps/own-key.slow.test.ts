@@ -1,4 +1,4 @@
-// A called run that is behind one of its callers in an ordered key, in driven time.
+// A called run that is behind a run which waits for it in an ordered key, in driven time.
 import { describe, expect, it } from 'vitest'
 import type { App, Job, JobOptions, JobRun } from '../../../src/app/entries/node-app.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
@@ -119,6 +119,97 @@ describe.each(ways)('in %s', (_name, way) => {
 
   it.each(harmless)('J12: a run succeeds if it calls its job %s', async (_, first, options = {}) => {
     expect(new Set((await runsAfter(first, options)).map(({ state }) => state))).toEqual(
+      new Set(['succeeded']),
+    )
+  })
+})
+
+/** What a run does with the key of the next one in its ring. */
+type Turn = (step: JobRun['step'], jobs: Jobs, key: string) => Promise<unknown>
+
+const direct: Turn = (step, { sync }, key) => step.call('next', sync, 'called', { key })
+const lateInFanOut: Turn = (step, { sync }, key) =>
+  step.callMany('all', sync, [`before ${key}`, key], {
+    key: (input) => input,
+    concurrency: 1,
+    delayMs: 8_000,
+  })
+
+const cycles: Record<string, Turn[]> = {
+  directly: [direct, direct],
+  'in a ring of three': [direct, direct, direct],
+  'through another job': [(step, { relay }, key) => step.call('relay', relay, key), direct],
+  'through a fan-out': [direct, (step, { relay }, key) => step.callMany('all', relay, ['other', key])],
+  'late in the first fan-out': [lateInFanOut, direct],
+  'late in the last fan-out': [direct, lateInFanOut],
+  'beside its own key': [
+    direct,
+    (step, jobs, key) =>
+      Promise.race([direct(step, jobs, key), step.call('own', jobs.sync, 'called', { key: 'key 1' })]),
+  ],
+}
+
+const noCycles: [string, Turn[], JobOptions?][] = [
+  ['one calls nothing', [direct, direct, (step) => step.sleep('long', 30_000)]],
+  [
+    'one gives up waiting',
+    [(step, jobs, key) => Promise.race([direct(step, jobs, key), step.sleep('late', 30_000)]), direct],
+  ],
+  [
+    'one takes the answer of another call',
+    [
+      (step, jobs, key) =>
+        Promise.race([direct(step, jobs, key), step.call('other', jobs.sync, 'other', { delayMs: 30_000 })]),
+      direct,
+    ],
+  ],
+  ['keys have no order', [direct, direct], { keyOrder: false }],
+]
+
+/** A run's data is its place in the ring. The runs take their turns in that order. */
+function declareRing(app: App, turns: Turn[], options: JobOptions): void {
+  const jobs: Jobs = {
+    sync: app.job<string, unknown>('sync', options, async ({ data, step }) => {
+      const place = Number(data)
+      if (Number.isNaN(place)) return data
+      await step.sleep('pause', 2_000 * (place + 1))
+      return turns[place]!(step, jobs, `key ${(place + 1) % turns.length}`)
+    }),
+    relay: app.job<string, unknown>('relay', {}, ({ data, step }) =>
+      step.call('back', jobs.sync, 'called', { key: data }),
+    ),
+  }
+}
+
+describe.each(ways)('with several keys, in %s', (_name, way) => {
+  async function runsAfter(turns: Turn[], options: JobOptions = {}) {
+    const { platform, runs } = await startEventApp(start, way, (app) => declareRing(app, turns, options))
+    await platform.store.queue('sync').sendMany(turns.map((_, at) => ({ data: `${at}`, key: `key ${at}` })))
+    await platform.advance(minute)
+    return runs()
+  }
+
+  it.each(Object.entries(cycles))(
+    "J12: of runs that call each other's keys %s, one fails",
+    async (_, turns) => {
+      const runs = await runsAfter(turns)
+      expect(runs.filter(({ state }) => state === null)).toEqual([])
+      expect(runs.filter(({ state }) => state === 'failed')).toMatchObject([
+        { error: expect.stringContaining('which waits for it') },
+      ])
+    },
+  )
+
+  it('J12: the call that closes the cycle fails', async () => {
+    const [first, last] = await runsAfter([direct, direct])
+    expect([first, last]).toMatchObject([
+      { state: 'succeeded' },
+      { state: 'failed', error: expect.stringContaining(`behind run ${first!.id},`) },
+    ])
+  })
+
+  it.each(noCycles)('J12: runs in a ring succeed if %s', async (_, turns, options = {}) => {
+    expect(new Set((await runsAfter(turns, options)).map(({ state }) => state))).toEqual(
       new Set(['succeeded']),
     )
   })
