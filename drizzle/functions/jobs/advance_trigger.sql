@@ -19,5 +19,8 @@ BEGIN
           SELECT jsonb_object_agg(e.key, e.value) FROM jsonb_each(t.early_runs) e
             WHERE e.key::bigint > p_through AND (e.key::bigint = ANY (p_ahead)) IS NOT TRUE)
     WHERE (t.stream_id, t.queue_id, t.cancels) = (p_trigger.stream_id, p_trigger.queue_id, p_trigger.cancels);
+  IF p_trigger.reserved_ids IS NOT NULL THEN
+    PERFORM "millrace"."forget_reserved_ids"(p_trigger.stream_id, p_trigger.queue_id);
+  END IF;
 END
 $$;

@@ -20,6 +20,10 @@ BEGIN
     PERFORM "millrace"."assign_shared_keys"(p_run.queue_id, ARRAY[v_old_key, p_choice ->> 'dedupeKey'], ARRAY[v_tenant, v_tenant]);
     DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_run.queue_id AND k.message_id + 0 = p_run.id
       AND k.key = "millrace"."stored_dedupe_key"(v_old_key, v_tenant);
+    -- a later early run may only have the new key because of outdated code, and would make this one a duplicate
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_run.queue_id AND k.key = v_key AND k.message_id + 0 > p_run.id
+      AND k.first_sent_at IS NULL AND "millrace"."is_early"(p_run.queue_id, k.message_id)
+      AND (SELECT m.headers ->> 'millrace-undecided' FROM "millrace"."messages" m WHERE m.id = k.message_id) = 'early';
     UPDATE "millrace"."runs" r SET dedupe_key = NULL WHERE r.id = p_run.id;
     IF p_choice ? 'delayMs' THEN
       p_choice := p_choice || jsonb_build_object('delayMs',

@@ -11,7 +11,12 @@ BEGIN
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  IF "millrace"."is_early"(v_run.queue_id, p_id) THEN
+  IF "millrace"."is_early"(v_run.queue_id, p_id) OR EXISTS (
+    -- after release_early_runs, earlier events may still get runs that come before it
+    SELECT FROM "millrace"."run_events" n JOIN "millrace"."job_triggers" t ON t.stream_id = n.stream_id
+      WHERE n.run_id = p_id AND t.queue_id = v_run.queue_id AND NOT t.cancels AND t.retired_at IS NULL
+        AND n."offset" > t."offset" AND t.reserved_ids ? n."offset"::text
+  ) THEN
     UPDATE "millrace"."messages" m
       SET state = 'delayed', due_at = clock_timestamp() + interval '250 milliseconds', lease_token = NULL, attempts = m.attempts - 1
       WHERE m.id = p_id;

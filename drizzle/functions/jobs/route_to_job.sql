@@ -97,8 +97,14 @@ BEGIN
         ARRAY[(j.d #>> '{backoff,baseMs}')::bigint], ARRAY[(j.d #>> '{backoff,maxMs}')::bigint],
         ARRAY[(j.d #>> '{backoff,factor}')::double precision], NULL, NULL, NULL)).o_ids INTO v_ids
       FROM (SELECT j.declaration AS d FROM "millrace"."jobs" j WHERE j.queue_id = p_queue_id) j;
+    IF v_trigger.reserved_ids IS NOT NULL THEN
+      v_ids := "millrace"."use_reserved_ids"(p_queue_id, v_trigger.reserved_ids, v_ids, v_offsets, false);
+    END IF;
     PERFORM "millrace"."note_run_events"(p_stream_id, v_ids, v_offsets, v_data);
     PERFORM "millrace"."wake_queue"(p_queue_id);
+  END IF;
+  IF v_trigger.reserved_ids IS NOT NULL THEN
+    PERFORM "millrace"."forget_reserved_ids"(p_stream_id, p_queue_id);
   END IF;
 END
 $$;

@@ -66,10 +66,7 @@ BEGIN
     PERFORM "millrace"."assign_shared_keys"(p_trigger.queue_id, ARRAY[v_event."dedupeKey"], ARRAY[v_tenant]);
     v_key := "millrace"."stored_dedupe_key"(v_event."dedupeKey", v_tenant);
     -- a run that was sent after it has replaced it, and the events before it
-    UPDATE "millrace"."dedupe_keys" k SET event_offset = greatest(k.event_offset, v_event."offset")
-      WHERE v_event."dedupeMode" IN ('replace', 'debounce') AND k.queue_id = p_trigger.queue_id AND k.key = v_key
-        AND k.message_id + 0 > v_event.id AND (SELECT n.run_id FROM "millrace"."run_events" n WHERE n.run_id = k.message_id) IS NULL;
-    IF FOUND THEN
+    IF v_event."dedupeMode" IN ('replace', 'debounce') AND "millrace"."keep_later_sends"(p_trigger.queue_id, ARRAY[v_key], ARRAY[v_event."offset"]) THEN
       PERFORM "millrace"."cancel_replaced"(v_job, ARRAY[v_event.id], true);
       CONTINUE;
     END IF;

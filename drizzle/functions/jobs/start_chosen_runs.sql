@@ -51,6 +51,9 @@ BEGIN
     v_ids := "millrace"."send_chosen"(p_trigger.queue_id, v_group.data, v_group.types, v_group.headers,
       CASE WHEN v_group.cancelled_by IS NULL AND NOT v_group.has_failed THEN v_group.choices
         ELSE ARRAY(SELECT unnest(v_group.choices) - 'key') END);
+    IF p_trigger.reserved_ids IS NOT NULL THEN
+      v_ids := "millrace"."use_reserved_ids"(p_trigger.queue_id, p_trigger.reserved_ids, v_ids, v_group.offsets, v_group.choices[1] ? 'early');
+    END IF;
     PERFORM "millrace"."note_run_events"(p_trigger.stream_id, v_ids, v_group.offsets, v_group.data);
     IF v_group.cancelled_by IS NOT NULL THEN
       PERFORM "millrace"."cancel_runs"(array_remove(v_ids, NULL), format('the event %s has cancelled it', v_group.cancelled_by), true, false);

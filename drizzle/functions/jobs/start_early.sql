@@ -30,6 +30,8 @@ BEGIN
   LOOP
     v_early := coalesce(v_trigger.early_runs || '{}', '{}');
     v_trigger.early_runs := NULL;
+    v_trigger.reserved_ids := "millrace"."reserve_run_ids"(v_trigger, (
+      SELECT max(c."offset") FROM jsonb_to_recordset(p_choices) AS c ("streamId" integer, "offset" bigint) WHERE c."streamId" = v_trigger.stream_id));
     v_unsent := '{}';
     v_offsets := '{}';
     v_ids := '{}';

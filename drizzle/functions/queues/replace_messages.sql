@@ -16,7 +16,7 @@
 -- the cancellation has nothing left to wait for. Never lock a started run in that way: it can be a caller, whose lock comes before
 -- keys. A call with both kinds, or with over 500 messages, does wait with keys held: see the cycles in docs/contributing/locks.md.
 --
--- @param p_offsets of the events that the messages are for; 0: none. An event never replaces a later one.
+-- @param p_offsets of the events that the messages are for; 0: none. An event never replaces a later one, nor a later send.
 CREATE OR REPLACE FUNCTION "millrace"."replace_messages"(
   p_queue text,
   p_queue_id integer,
@@ -45,6 +45,9 @@ DECLARE
   v_cancelled bigint[];
   v_freed text[];
 BEGIN
+  IF p_offsets IS NOT NULL THEN
+    PERFORM "millrace"."keep_later_sends"(p_queue_id, p_keys, p_offsets);
+  END IF;
   SELECT array_agg(d.position), array_agg(d.key), array_agg(k.message_id), array_agg(k.first_sent_at),
       array_agg(greatest(nullif(p_offsets[d.position], 0), k.event_offset)),
       array_agg(k.message_id) FILTER (WHERE d.mode = 'replace'),

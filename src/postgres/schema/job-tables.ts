@@ -97,6 +97,8 @@ export function jobTables(schema: PgSchema) {
       retiredAt: timestamptz('retired_at'),
       /** By offset, the events after `offset` that a call has looked at: see `start_early.sql`. */
       earlyRuns: jsonb('early_runs'),
+      /** By offset, the ids for the runs of events after `offset`: see `reserve_run_ids.sql`. */
+      reservedIds: jsonb('reserved_ids'),
       /** The consumer that its events wake: see `route_to_consumer.sql`. Null: they start or cancel runs. */
       consumer: text('consumer'),
       /** The last rebuild that was asked for, and the stream's last event at that time: see `rebuild_consumer.sql`. */

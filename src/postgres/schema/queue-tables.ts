@@ -303,7 +303,7 @@ export function queueTables(schema: PgSchema) {
       unlessFailed: boolean('unless_failed').notNull().default(false),
       /** When the first of the messages was sent that have replaced each other without a start. */
       firstSentAt: timestamptz('first_sent_at'),
-      /** The latest event that has had the key. */
+      /** No earlier event may take the key, because a later event or send has had it. */
       eventOffset: bigint('event_offset', { mode: 'number' }),
     },
     (t) => [

@@ -329,6 +329,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('move_limits', id)
     await call('move_deadlines', 'now')
     for (const name of ['awaited_calls', 'call_chain', 'cancel_circular_calls']) await call(name, 0)
+    for (const name of ['blockers_of', 'cancel_deadlocked_calls', 'circular_reason']) await call(name, 0)
+    await call('will_call_keys', [0])
     await call('runs_behind', 0, id, 'k', 1)
     await call('hold_starts', id, [1], 'now')
     await call('count_starts', id, [1], 'now', true, true)
@@ -512,6 +514,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('decide_run', 1, token, null)
     await call('offer_waiting', 'job', '', 0, 1)
     await call('start_early', 'job', '', '[]')
+    await call('keep_later_sends', id, ['k'], [1])
+    await call('use_reserved_ids', id, '{}', [1], [1], true)
+    await call('forget_reserved_ids', 1, id)
     await call('is_early', 1, 1)
     await call('is_own_row', '1')
     await call('note_deployment', 'h')
@@ -538,6 +543,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
         'waiting_queues',
         'waiting_offsets',
         'settle_early_runs',
+        'reserve_run_ids',
         'apply_run_options',
       ],
       ...['renamed_jobs', 'all_job_names', 'current_jobs'],

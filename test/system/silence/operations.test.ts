@@ -19,6 +19,7 @@ const excused: Record<string, string> = {
   start_chosen_runs: 'send_chosen, and cancel_runs or bury_messages for rows that nobody else sees yet',
   send_chosen: 'send_messages with the options of a job',
   start_early: 'start_chosen_runs for each event, and cancel_runs without waiting',
+  use_reserved_ids: 'only changes the ids of rows that nobody else sees yet',
   settle_early_runs:
     'apply_run_options for runs that nobody has locked, or what send_messages does with a dedupe key',
   apply_run_options: 'send_chosen or cancel_runs for a locked run',

@@ -66,6 +66,7 @@ function versions(limits: Limits = {}) {
 }
 
 const byId: Choose = ({ id }) => ({ dedupeKey: id })
+const inOrder = ({ n }: Order): ChosenOptions => ({ dedupeKey: `${n}`, key: 'one' })
 const later =
   (options: ChosenOptions): Choose =>
   ({ id }) => ({ dedupeKey: id, key: id, delayMs: hour, ...options })
@@ -75,6 +76,13 @@ const untilRetry = `set local statement_timeout = '60s';
   do $$ begin
     while not exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep') loop
       perform pg_sleep(0.002), pg_stat_clear_snapshot();
+    end loop;
+  end $$`
+/** Ends once another session waits for this one. */
+const untilBlocking = `set local statement_timeout = '60s';
+  do $$ begin
+    while not exists (select from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid))) loop
+      perform pg_sleep(0.002);
     end loop;
   end $$`
 const lockRun = 'millrace.mark_awaited(array[id])'
@@ -135,6 +143,31 @@ describe.each(Object.entries(ways))('with the newer code in %s', (_, start) => {
     }
     await expect.poll(() => web.handled).toEqual([...Array(20).keys()].filter((n) => n % 5 > 0))
   })
+
+  it.each<[string, Choose, Choose | undefined]>([
+    ['skips', (data) => data.n % 2 === 0 && inOrder(data), inOrder],
+    ['takes for duplicates', (data) => ({ ...inOrder(data), dedupeKey: `${data.n >> 1}` }), inOrder],
+    ['debounces', (data) => ({ ...inOrder(data), dedupeKey: '2', dedupeMode: 'debounce' }), inOrder],
+    ['skips, without a later `runOptions`', (data) => data.n % 2 === 0 && inOrder(data), undefined],
+  ])('J3, R26: events that the earlier code %s keep their place', async (_, old, live) => {
+    const open = versions()
+    const web = open(old)
+    const orders = web.app.store.stream(web.job.name)
+    for (const n of [1, 2, 3, 4, 5]) {
+      await orders.publish({ type: 'paid', key: 'one', data: { id: 'a', n } })
+      if (n % 2 === 0) await web.job.get({ dedupeKey: '2' })
+    }
+    await start(open(live).app)
+    await expect.poll(() => web.handled).toEqual([1, 2, 3, 4, 5])
+    await expect
+      .poll(() =>
+        shop.query(
+          'select from millrace.job_triggers where queue_id = millrace.ensure_queue($1) and reserved_ids is not null',
+          [web.job.name],
+        ),
+      )
+      .toEqual([])
+  })
 })
 
 const debounce = later({ dedupeMode: 'debounce' })
@@ -171,6 +204,46 @@ it.each<[string, Choose, Choose, string, string[]]>([
   }
   expect(await catchUp()).toEqual(expected)
   expect(web.handled).toEqual([])
+})
+
+it('J3, R26: two web processes with different code create their runs in the order of the events', async () => {
+  const open = versions()
+  const web = open((data) => data.n === 2 && inOrder(data))
+  for (const n of [1, 2]) await web.publish('a', n)
+  const second = await web.job.get({ dedupeKey: '2' })
+  const worker = open(inOrder)
+  const first = await worker.job.get({ dedupeKey: '1' })
+  await worker.app.start()
+  await expect.poll(() => web.handled).toEqual([1, 2])
+  expect(await Promise.all([first, second].map((run) => web.job.result(run!.id)))).toEqual([1, 2])
+})
+
+it("J3, R26: an event that commits after a call isn't passed by a later one that the call has left", async () => {
+  const open = versions()
+  const choose: Choose = (data) => ({ ...inOrder(data), key: data.id })
+  const web = open(choose)
+  await web.job.get(await web.publish('first', 0))
+  const tx = await begin()
+  await web.app.store.stream(web.job.name).publish({ type: 'paid', data: { id: 'a', n: 1 } }, { tx })
+  await web.publish('a', 2)
+  await web.publish('b', 3)
+  expect(await web.job.get({ dedupeKey: '3' }, { tx })).toBeDefined()
+  await tx.query('commit')
+  await open(choose).app.start()
+  await expect.poll(() => web.handled.filter((n) => n % 3 > 0)).toEqual([1, 2])
+})
+
+it("R26: the run of a skipped event doesn't interrupt a run of its key that has started since", async () => {
+  const open = versions()
+  const web = open((data) => data.n === 2 && { dedupeKey: '2' })
+  for (const n of [1, 2]) await web.publish('a', n)
+  await web.job.get({ dedupeKey: '2' })
+  const { id } = await web.job.send({ id: 'a', n: 3 }, { key: 'one', delayMs: hour })
+  await shop.query('update millrace.messages set attempts = 1 where id = $1', [id])
+  const worker = open((data) => data.n === 1 && inOrder(data))
+  await worker.app.start()
+  await worker.settled()
+  expect((await web.job.get({ dedupeKey: '1' }))!.id).toBeGreaterThan(id)
 })
 
 it("J5, J7: a read doesn't cancel by an earlier `cancelKey`", async () => {
@@ -325,6 +398,92 @@ it('Q13: a run that is sent after a call replaces the runs of earlier events', a
   await open(debounce).app.start()
   expect(await web.settled()).toEqual(['1 cancelled', '2 cancelled', 'undefined queued'])
   expect(await web.job.get({ dedupeKey: 'a' })).toMatchObject({ id })
+})
+
+describe.each(['debounce', 'replace'] as const)('Q13: in the mode %s, an event', (dedupeMode) => {
+  const options = { dedupeKey: 'a', dedupeMode, delayMs: hour }
+  const choose = later(options)
+  const newer = { id: 'a', n: 2 }
+
+  it.each(Object.entries(ways))('replaces no later send that commits while %s reads it', async (_, start) => {
+    const open = versions()
+    const web = open(choose)
+    await web.job.get(await web.publish('a', 1))
+    const tx = await begin()
+    const { id } = await web.job.send(newer, { ...options, tx })
+    await Promise.all([tx.query(`${untilBlocking}; commit`), start(open(choose).app)])
+    expect(await web.settled()).toEqual(['1 cancelled', 'undefined queued'])
+    expect(await web.job.get({ dedupeKey: 'a' })).toMatchObject({ id })
+  })
+
+  it('replaces no later send that has kept an earlier id after the longest wait', async () => {
+    const open = versions()
+    const web = open(choose)
+    const capped = { ...options, maxDelayMs: 2 * hour }
+    const { id } = await web.job.send({ id: 'a', n: 0 }, capped)
+    await web.job.get(await web.publish('a', 1))
+    await shop.query(
+      `update millrace.dedupe_keys set first_sent_at = now() - interval '3 hours' where message_id = $1`,
+      [id],
+    )
+    expect(await web.job.send(newer, capped)).toMatchObject({ id })
+    await shop.query(`update millrace.messages set state = 'delayed', due_at = 'tomorrow' where id = $1`, [
+      id,
+    ])
+    await open(choose).app.start()
+    expect(await web.settled()).toEqual(['1 cancelled', 'undefined queued'])
+  })
+
+  it('replaces no later send if its early run only gets its options at a claim', async () => {
+    const open = versions()
+    const web = open(() => ({ dedupeKey: 'old' }))
+    await web.publish('a', 1)
+    await web.job.get({ dedupeKey: 'old' })
+    const tx = await begin()
+    await web.job.signal({ dedupeKey: 'old' }, 'approval', 1, { tx })
+    await open(choose).app.start()
+    await web.settled()
+    await web.job.send(newer, options)
+    await tx.query('commit')
+    await expect.poll(web.settled).toEqual(['1 cancelled', 'undefined queued'])
+  })
+
+  it.each([
+    ['with', ['1 cancelled', 'undefined queued']],
+    ['without', ['undefined queued']],
+  ])('replaces no later send %s a call after both', async (call, expected) => {
+    const open = versions()
+    const web = open(choose)
+    const run = await web.publish('a', 1)
+    const { id } = await web.job.send(newer, options)
+    if (call === 'with') await web.job.get(run)
+    await open(choose).app.start()
+    expect(await web.settled()).toEqual(expected)
+    expect(await web.job.get(run)).toMatchObject({ id })
+  })
+
+  it('replaces an earlier send of its own transaction, also after an event that has given way', async () => {
+    const open = versions()
+    const web = open(choose)
+    await web.job.get(await web.publish('a', 1))
+    const tx = await begin()
+    await web.job.send(newer, { ...options, tx })
+    await web.app.store.stream(web.job.name).publish({ type: 'paid', data: { id: 'a', n: 3 } }, { tx })
+    await tx.query('commit')
+    await open(choose).app.start()
+    expect(await web.settled()).toEqual(['1 cancelled', '3 queued', 'undefined cancelled'])
+  })
+
+  it('still gets a run if a later send has run before the event committed', async () => {
+    const open = versions()
+    const web = open(choose)
+    await open(choose).app.start()
+    const tx = await begin()
+    await web.app.store.stream(web.job.name).publish({ type: 'paid', data: { id: 'a', n: 1 } }, { tx })
+    await web.job.result((await web.job.send(newer, { ...options, delayMs: 0 })).id)
+    await tx.query('commit')
+    expect(await web.settled()).toEqual(['1 queued', 'undefined succeeded'])
+  })
 })
 
 it("Q13: an early run that replaces one after the longest wait is due, and doesn't make that one vanish", async () => {
