@@ -2,6 +2,7 @@
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
 import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
+import { enclosingTransactions } from './adapters/app-transaction.ts'
 import { lending } from './adapters/lend.ts'
 import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
@@ -155,9 +156,10 @@ function enter<Opened extends Target>(
   const isWrite = call.wakes !== undefined
   const needsTx = isWrite && call.options !== undefined
   const db = (): Db => path.open().db
-  const refused = lending.hasBegun
-    ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
-    : undefined
+  const refused =
+    lending.hasBegun || enclosingTransactions.get() !== undefined
+      ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
+      : undefined
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)
   const copy = { ...options }
   // a held call starts later

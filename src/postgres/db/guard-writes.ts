@@ -1,11 +1,13 @@
-// Users' code in a lent transaction can make calls that would outlast its rollback, or repeat what a consumer has sent before.
+// Users' code in a transaction can make calls that would outlast its rollback, or repeat what a consumer has sent before.
 // Such a call is refused, and fails the transaction even if its error is caught: otherwise the rows would commit without it.
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
+import { enclosingTransactions } from './adapters/app-transaction.ts'
 import { isTransaction } from './adapters/clients.ts'
 import { isHttpDatabase } from './adapters/http-database.ts'
 import { callerScopes, keepCallers, type Loan } from './adapters/loan.ts'
+import { isOtherDatabase } from './adapters/other-database.ts'
 import { isKnownPool } from './client-internals.ts'
 import { outsideTransactions } from './open-transaction.ts'
 import type { Db, TxOption } from './port.ts'
@@ -77,6 +79,12 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
     loan.misuse ??= err
     return reported(err)
   }
+  for (const own of enclosingTransactions.get() ?? []) {
+    if (!own.isRunning || !lacksTx(call) || isOtherDatabase(own.source, call.db())) continue
+    const err = commitsAlone(call)
+    own.misuse ??= err
+    return reported(err)
+  }
   return undefined
 }
 
@@ -102,8 +110,7 @@ function isOpen(loan: Loan): boolean {
 
 function outsideOf(loan: Loan, guard: Guard, call: GuardedCall): MillraceError | undefined {
   const { name, options } = call
-  const tx = options?.tx
-  if (tx === false) {
+  if (options?.tx === false) {
     const { pool } = guard.db
     if (!isOpen(loan) || pool?.hasOneSession !== true || pool.id !== call.db().pool?.id) return undefined
     return new MillraceError(
@@ -111,10 +118,18 @@ function outsideOf(loan: Loan, guard: Guard, call: GuardedCall): MillraceError |
       `${name} can't use \`{ tx: false }\` on PGlite or a pool of one connection, because it needs a second one: call it before or after the transaction, or use a Postgres server with a larger pool`,
     )
   }
-  if (!call.needsTx || (tx !== undefined && !isWholeDatabase(tx))) return undefined
-  if (guard.isForOneStore && call.db().drizzle !== guard.db.drizzle) return undefined
+  if (!lacksTx(call) || (guard.isForOneStore && call.db().drizzle !== guard.db.drizzle)) return undefined
+  return commitsAlone(call)
+}
+
+function lacksTx({ needsTx, options }: GuardedCall): boolean {
+  const tx = options?.tx
+  return needsTx && tx !== false && (tx === undefined || isWholeDatabase(tx))
+}
+
+function commitsAlone({ name, options }: GuardedCall): MillraceError {
   const missing = isTransaction(options) ? 'must be passed in an object' : 'is missing'
-  const problem = tx === undefined ? missing : 'is the whole database'
+  const problem = options?.tx === undefined ? missing : 'is the whole database'
   return refusal(
     'tx',
     `${problem}: inside a transaction, ${name} would commit on its own, even after a rollback. Pass the transaction's \`{ tx }\`, or \`{ tx: false }\` if you mean that`,

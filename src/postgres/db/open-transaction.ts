@@ -1,6 +1,7 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { createAsyncContext } from '../../base/ports/async-context.ts'
 import type { Log } from '../../base/ports/ports.ts'
+import { enclosingTransactions } from './adapters/app-transaction.ts'
 import { assertTransaction, isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { withoutCallers } from './adapters/loan.ts'
@@ -38,7 +39,7 @@ export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
 
 /** Runs what only happens to start in a transaction, such as a worker or the app's log. Its calls aren't checked, and can't fail the transaction. */
 export function outsideTransactions<T>(work: () => T): T {
-  return context.exit(() => withoutCallers(() => outsideReplays(work)))
+  return context.exit(() => withoutCallers(() => enclosingTransactions.exit(() => outsideReplays(work))))
 }
 
 /** A log that may publish its lines, wherever they are written. */

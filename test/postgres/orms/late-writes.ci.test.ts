@@ -45,9 +45,11 @@ beforeEach(() => {
 })
 
 const undo = new Error('undo')
+const alone = 'would commit on its own'
+const ignore = (): void => {}
 const ended = 'belongs to a transaction that has ended'
 const insert = (tx: DrizzlePg) => tx.execute(sql`insert into public.lines values (${name})`)
-const publish = (tx: DrizzlePg) => store.stream(name).publish({ type: 'made', data: 1 }, { tx })
+const publish = (tx?: DrizzlePg | false) => store.stream(name).publish({ type: 'made', data: 1 }, { tx })
 /** It hashes the event before its statement. */
 const publishSlowly = (tx: DrizzlePg) =>
   store.stream(name).publish({ type: 'made', data: 1 }, { tx, idempotencyKey: 'k' })
@@ -146,6 +148,51 @@ describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle
       await publish(tx)
     })
     expect(await stored()).toEqual({ rows: 1, events: 1 })
+  })
+
+  it.each<[string, (tx: DrizzlePg) => unknown]>([
+    ['is awaited', () => publish()],
+    ['is caught', () => publish().catch(ignore)],
+    ['is not awaited', () => void publish()],
+    ['is a send', () => store.queue(name).send({ data: 1 })],
+    ['is in a savepoint', (tx) => tx.transaction(() => publish()).catch(ignore)],
+  ])('fails for a write without `{ tx }` that %s', async (_title, write) => {
+    await expect(own.transaction((tx) => insert(tx).then(() => write(tx)))).rejects.toThrow(alone)
+    expect(await stored()).toEqual({ rows: 0, events: 0 })
+    expect((await store.queue(name).claim()).messages).toEqual([])
+  })
+
+  it('keeps a write with `{ tx: false }` after its rollback', async () => {
+    const failing = own.transaction((tx) => insert(tx).then(() => publish(false).then(() => tx.rollback())))
+    await expect(failing).rejects.toThrow('Rollback')
+    expect(await stored()).toEqual({ rows: 0, events: 1 })
+  })
+
+  it('leaves alone a concurrent request, a read, and callbacks after its end', async () => {
+    let [onBegun, onEnded] = [ignore, ignore]
+    const request = new Promise<void>((resolve) => (onBegun = resolve)).then(() => publish())
+    const end = new Promise<void>((resolve) => (onEnded = resolve))
+    const later: Promise<unknown>[] = []
+    async function work(tx: DrizzlePg): Promise<void> {
+      later.push(end.then(() => publish()))
+      onBegun()
+      await Promise.all([request, insert(tx), store.stream(name).read()])
+    }
+    await own.transaction(work)
+    await own.transaction((tx) => work(tx).then(() => tx.rollback())).catch(ignore)
+    // another transaction keeps the context in use
+    await own.transaction(() => (onEnded(), Promise.all(later)))
+    await publish()
+    expect([await stored(), logged]).toEqual([{ rows: 1, events: 4 }, []])
+  })
+
+  it("leaves alone a write in a read-only transaction, or in another database's", async () => {
+    await own.transaction(() => publish(), { accessMode: 'read only' })
+    const other = open(Object.assign(new URL(database.url), { pathname: '/postgres' }).href) as typeof own
+    onTestFinished(() => other.$client.end())
+    await other.transaction(() => publish())
+    await expect(own.transaction(() => other.transaction(() => publish()))).rejects.toThrow(alone)
+    expect(await stored()).toEqual({ rows: 0, events: 2 })
   })
 
   it('leaves a write with the whole database alone', async () => {

@@ -1,6 +1,7 @@
 import { sqlStateOf } from '../sql-state.ts'
 import { transactionEnded } from '../transaction-ended.ts'
 import { causes, translateError } from '../translate-error.ts'
+import { enclosingTransactions } from './app-transaction.ts'
 import { senderOf, type Transaction } from './clients.ts'
 import { aborted, Loan, runAs, swallowedError, type Owner } from './loan.ts'
 import { Scope } from './scope.ts'
@@ -84,7 +85,8 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
     try {
       const result = await new Promise<T>((resolve, reject) => {
         abandon = reject
-        Promise.resolve(work(lent)).then(resolve, reject)
+        // Drizzle may have begun it, but the rules of a loan apply
+        Promise.resolve(enclosingTransactions.exit(() => work(lent))).then(resolve, reject)
       }).finally(() => (abandon = undefined))
       do {
         if (scope.isBusy) await scope.idle()

@@ -1,18 +1,12 @@
 // Drizzle's `tx` still sends statements after its COMMIT or ROLLBACK. A write would then commit on its own, or in the transaction
 // of the connection's next user. Neither `tx` nor the connection shows that, so we wrap `transaction` of Drizzle's classes.
+// That also shows which calls are made inside a transaction without its `tx`.
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
-import { drizzleKind, isSingleUse, isTransaction, type Transaction } from './clients.ts'
+import { enclosingTransactions, type AppTransaction } from './app-transaction.ts'
+import { drizzleKind, hasMethod, isSingleUse, isTransaction, type Transaction } from './clients.ts'
 import type { Foreign } from './foreign.ts'
 import { lending, loanOf } from './lend.ts'
-
-/** A transaction or a savepoint that the app has begun. */
-export interface AppTransaction {
-  outer: AppTransaction | undefined
-  hasEnded: boolean
-  /** Our writes that are under way in it. Its end waits for them. */
-  writes: Set<Promise<unknown>>
-}
 
 const { transactions, wrapped } = sharedByCopies('drizzleTransactions', () => ({
   transactions: new WeakMap<object, AppTransaction>(),
@@ -56,26 +50,41 @@ function wrapClassesOf(database: object): void {
     if (!Object.hasOwn(shared, 'transaction')) continue
     const { transaction } = shared
     shared.transaction = function (this: object, work: Work, ...rest: unknown[]): unknown {
-      return transaction.call(this, (tx: Foreign) => runWatched(work, tx, transactions.get(this)), ...rest)
+      return transaction.call(this, (tx: Foreign) => runWatched(work, tx, this, rest[0]), ...rest)
     }
   }
 }
 
 type Work = (tx: object) => unknown
 
-function runWatched(work: Work, tx: object, outer: AppTransaction | undefined): unknown {
-  const own: AppTransaction = { outer, hasEnded: false, writes: new Set() }
+function runWatched(work: Work, tx: object, source: object, config: unknown): unknown {
+  const own: AppTransaction = {
+    source,
+    outer: transactions.get(source),
+    isRunning: true,
+    hasEnded: false,
+    writes: new Set(),
+  }
   transactions.set(tx, own)
   // each driver has its own method for savepoints
   wrapClassesOf(tx)
   let returned: unknown
-  try {
-    returned = work(tx)
-  } catch (error) {
-    returned = Promise.reject(error)
+  function run(): Promise<unknown> {
+    try {
+      returned = work(tx)
+    } catch (error) {
+      returned = Promise.reject(error)
+    }
+    if (!Array.isArray(returned) || own.misuse !== undefined) return endAfter(returned, own)
+    own.isRunning = false
+    return Promise.resolve()
   }
+  // a savepoint is in its transaction's context already, and no write could join a read-only transaction
+  const isGuarded = !hasMethod(source, 'rollback') && Object(config).accessMode !== 'read only'
+  const around = enclosingTransactions.get()?.filter(({ isRunning }) => isRunning) ?? []
+  const ended = isGuarded ? enclosingTransactions.run([own, ...around], run) : run()
   // postgres.js runs a list of queries, but only one that is returned at once
-  return Array.isArray(returned) ? returned : endAfter(returned, own)
+  return Array.isArray(returned) && own.misuse === undefined ? returned : ended
 }
 
 async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown> {
@@ -84,11 +93,13 @@ async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown
   try {
     result = await returned
   } finally {
+    own.isRunning = false
     own.hasEnded = true
     unfinished = [...own.writes]
     if (unfinished.length > 0) await Promise.allSettled(unfinished)
   }
   // the rows must not commit without their event
+  if (own.misuse !== undefined) throw own.misuse
   for (const write of unfinished) await write
   // what a released savepoint writes still commits with its rows
   own.hasEnded = own.outer === undefined
