@@ -33,6 +33,11 @@ export function createAsyncContext<Value>(): AsyncContext<Value> {
   }
 }
 
+/** Whether a context in use slows down every promise in the process. Node does that before version 24, with hooks. */
+export function slowsPromises(): boolean {
+  return '_propagate' in Object(createStorage())
+}
+
 /** Looked up instead of imported, because bundles for browsers and edge runtimes can't import Node modules. */
 function createStorage<Value>(): Storage<Value> | undefined {
   type Hooks = { AsyncLocalStorage?: new () => Storage<Value> }

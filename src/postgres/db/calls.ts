@@ -2,7 +2,7 @@
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
 import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
-import { enclosingTransactions } from './adapters/app-transaction.ts'
+import { transactionCounts } from './adapters/app-transaction.ts'
 import { lending } from './adapters/lend.ts'
 import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
@@ -157,7 +157,7 @@ function enter<Opened extends Target>(
   const needsTx = isWrite && call.options !== undefined
   const db = (): Db => path.open().db
   const refused =
-    lending.hasBegun || enclosingTransactions.get() !== undefined
+    lending.hasBegun || transactionCounts.running > 0
       ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
       : undefined
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)

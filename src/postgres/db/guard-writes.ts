@@ -3,7 +3,7 @@
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
-import { enclosingTransactions } from './adapters/app-transaction.ts'
+import { enclosingTransactions, transactionCounts } from './adapters/app-transaction.ts'
 import { isTransaction } from './adapters/clients.ts'
 import { isHttpDatabase } from './adapters/http-database.ts'
 import { callerScopes, keepCallers, type Loan } from './adapters/loan.ts'
@@ -79,8 +79,10 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
     loan.misuse ??= err
     return reported(err)
   }
+  if (transactionCounts.running === 0 || !lacksTx(call)) return undefined
+  transactionCounts.quiet = 0
   for (const own of enclosingTransactions.get() ?? []) {
-    if (!own.isRunning || !lacksTx(call) || isOtherDatabase(own.source, call.db())) continue
+    if (!own.isRunning || isOtherDatabase(own.source, call.db())) continue
     const err = commitsAlone(call)
     own.misuse ??= err
     return reported(err)

@@ -9,7 +9,9 @@ import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
 import pg from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { slowsPromises } from '../../../src/base/ports/async-context.ts'
 import type { Millrace } from '../../../src/millrace.ts'
+import { enclosingTransactions } from '../../../src/postgres/db/adapters/app-transaction.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db, DrizzlePg } from '../../../src/postgres/db/port.ts'
 import type { NeonGateway } from '../../../src/postgres/gateway/neon-gateway.ts'
@@ -200,6 +202,16 @@ describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle
     await publish(own)
     expect(await stored()).toEqual({ rows: 0, events: 2 })
   })
+})
+
+it('Q3: spares promises the context where that is slow, until a write has no `{ tx }`', async () => {
+  const own = onPg({ client: { query: async () => ({ rows: [] }) } as never })
+  const hasContext = () => own.transaction(async () => enclosingTransactions.get() !== undefined)
+  for (let n = 0; n < 1_000; n++) await hasContext()
+  expect(slowsPromises()).toBe(Number.parseInt(process.versions.node) < 24)
+  expect(await hasContext()).toBe(!slowsPromises())
+  await own.transaction(() => publish()).catch(ignore)
+  await expect(own.transaction(() => publish())).rejects.toThrow(alone)
 })
 
 it("Q3: watches Drizzle's CommonJS build from its first write on", async () => {

@@ -3,7 +3,12 @@
 // That also shows which calls are made inside a transaction without its `tx`.
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
-import { enclosingTransactions, type AppTransaction } from './app-transaction.ts'
+import {
+  enclosingTransactions,
+  needsContext,
+  transactionCounts,
+  type AppTransaction,
+} from './app-transaction.ts'
 import { drizzleKind, hasMethod, isSingleUse, isTransaction, type Transaction } from './clients.ts'
 import type { Foreign } from './foreign.ts'
 import { lending, loanOf } from './lend.ts'
@@ -68,6 +73,7 @@ function runWatched(work: Work, tx: object, source: object, config: unknown): un
   transactions.set(tx, own)
   // each driver has its own method for savepoints
   wrapClassesOf(tx)
+  transactionCounts.running++
   let returned: unknown
   function run(): Promise<unknown> {
     try {
@@ -76,15 +82,20 @@ function runWatched(work: Work, tx: object, source: object, config: unknown): un
       returned = Promise.reject(error)
     }
     if (!Array.isArray(returned) || own.misuse !== undefined) return endAfter(returned, own)
-    own.isRunning = false
+    noteReturn(own)
     return Promise.resolve()
   }
   // a savepoint is in its transaction's context already, and no write could join a read-only transaction
   const isGuarded = !hasMethod(source, 'rollback') && Object(config).accessMode !== 'read only'
   const around = enclosingTransactions.get()?.filter(({ isRunning }) => isRunning) ?? []
-  const ended = isGuarded ? enclosingTransactions.run([own, ...around], run) : run()
+  const ended = isGuarded && needsContext() ? enclosingTransactions.run([own, ...around], run) : run()
   // postgres.js runs a list of queries, but only one that is returned at once
   return Array.isArray(returned) && own.misuse === undefined ? returned : ended
+}
+
+function noteReturn(own: AppTransaction): void {
+  own.isRunning = false
+  transactionCounts.running--
 }
 
 async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown> {
@@ -93,7 +104,7 @@ async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown
   try {
     result = await returned
   } finally {
-    own.isRunning = false
+    noteReturn(own)
     own.hasEnded = true
     unfinished = [...own.writes]
     if (unfinished.length > 0) await Promise.allSettled(unfinished)
