@@ -61,6 +61,7 @@ export function guardWrites<T>(loan: Loan, guard: Guard, work: () => T): Promise
     let mayCommit = false
     try {
       const result = await work()
+      if (loan.unsent.size > 0) await refuseUnsent(loan)
       mayCommit = !loan.isClosed && loan.misuse === undefined
       return result
     } finally {
@@ -68,6 +69,18 @@ export function guardWrites<T>(loan: Loan, guard: Guard, work: () => T): Promise
       if (!mayCommit || guard.refusesSends) void keepCallers(linger)
     }
   })
+}
+
+/** Fails a transaction in which a write was built, and never run. */
+async function refuseUnsent(loan: Loan): Promise<void> {
+  // a branch that nobody awaits may still get to it
+  await (loan.callerScope ?? loan).idle()
+  const write = [...loan.unsent.values()].find(({ scope }) => !scope.isUndone())
+  if (write === undefined) return
+  loan.misuse ??= refusal(
+    write.begunBy,
+    'has built a query that never ran, so the transaction cannot commit: Drizzle only runs a query when you await it. Add the missing `await`, or build the query only where you run it',
+  )
 }
 
 /** The answer to a call that a surrounding transaction refuses. Undefined: none does. */

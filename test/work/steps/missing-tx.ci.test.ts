@@ -1,8 +1,10 @@
 // Careless calls inside a transaction, and the correct programs beside them.
 import { setTimeout as pause } from 'node:timers/promises'
 import { neon } from '@neondatabase/serverless'
+import { sql } from 'drizzle-orm'
 import { drizzle as overHttp } from 'drizzle-orm/neon-http'
 import { drizzle } from 'drizzle-orm/node-postgres'
+import { PgSchema, text } from 'drizzle-orm/pg-core'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createSystemPorts, silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { createMillrace } from '../../../src/millrace.ts'
@@ -39,6 +41,7 @@ describe.each([
     const app = shop.create({ log: { ...silentLog, error } })
     const [table, pool] = [`public.${uniqueName()}`, poolFor(shop.url(), 4)]
     await shop.query(`create table ${table} (title text)`)
+    const titles = new PgSchema('public').table(table.slice('public.'.length), { title: text() })
     const source = client === 'no db' ? undefined : drizzle({ client: pool })
     const notices = app.stream(uniqueName())
     const job = app.job(uniqueName(), {}, ignore)
@@ -46,7 +49,7 @@ describe.each([
     const starts = Object.entries(programs).map(([title, program]) => {
       const start = kinds[kind](app, uniqueName(), { source }, { ...once, ...options }, async (tx) => {
         await send(tx, `insert into ${table} values ('${title}')`)
-        await program({ tx, app, job, pool, notices, publish: publishing(title) })
+        await program({ tx, app, job, pool, notices, titles, publish: publishing(title) })
       })
       return async () => [title, await start()]
     })
@@ -77,6 +80,45 @@ describe.each([
     for (const [title, error] of Object.entries(await run()))
       expect(`${title}: ${error}`).toMatch(/\.(publish|send|cancel) would commit on its own.*`{ tx: false }`/)
     expect([await rows(), await events()]).toEqual([[], []])
+  })
+
+  it('R2 C1: fails for a write of Drizzle that is never awaited', async () => {
+    const { run, rows } = await play({
+      delete: ({ tx, titles }) => void tx.delete(titles),
+      insert: ({ tx, titles }) => void tx.insert(titles).values({ title: 'lost' }).onConflictDoNothing(),
+      update: ({ tx, titles }) => void tx.update(titles).set({ title: 'lost' }),
+      execute: ({ tx, titles }) => void tx.execute(sql`delete from ${titles}`),
+      with: ({ tx, titles }) => void tx.with().delete(titles),
+      'delete in a savepoint': ({ tx, titles }) => tx.transaction(async (inner) => void inner.delete(titles)),
+    })
+    for (const [title, error] of Object.entries(await run()))
+      expect(error).toContain(`tx.${title.split(' ')[0]} has built a query that never ran`)
+    expect(await rows()).toEqual([])
+  })
+
+  it('commits if each write of Drizzle is used in some way, or belongs to a savepoint that has failed', async () => {
+    const add = ({ tx, titles }) => tx.insert(titles).values({ title: 'added' })
+    const programs = {
+      returned: add,
+      executed: (given) => add(given).execute(),
+      unawaitedBranch: (given) => [1].forEach(async () => await add(given)),
+      prepared: (given) => add(given).prepare(uniqueName()).execute(),
+      printed: (given) => add(given).toSQL(),
+      embedded: (given) => given.tx.execute(sql`with added as ${add(given)} select 1`),
+      commonTable(given) {
+        const added = given.tx.$with('added').as(add(given).returning())
+        return given.tx.with(added).select().from(added)
+      },
+      read: ({ tx, titles }) => void tx.select().from(titles),
+      undone: ({ tx, titles }) =>
+        tx
+          .transaction(async (inner) => [inner.delete(titles), inner.insert(titles).values([])])
+          .catch(ignore),
+      refused: ({ tx, notices }) => notices.publish({ type: '', data: 1 }, { tx }).catch(ignore),
+    }
+    const { run, rows } = await play(programs)
+    expect(Object.entries(await run()).filter(([, error]) => error !== null)).toEqual([])
+    expect(await rows()).toHaveLength(Object.keys(programs).length + 6)
   })
 
   it('Q3: lets a call with `{ tx: false }` commit on its own', async () => {

@@ -2,6 +2,7 @@ import type { DrizzlePg } from '../port.ts'
 import { drizzleKind } from './clients.ts'
 import { scopeOf } from './lend.ts'
 import { gateSavepoints } from './through-loan.ts'
+import { noteUnsentWrites } from './unsent-writes.ts'
 
 /** What we use of a session of Drizzle that has `batch`. */
 export interface BatchSession {
@@ -35,5 +36,5 @@ export function inStyleOf(db: BatchDatabase, tx: DrizzlePg): DrizzlePg {
   // the wakes of a transaction are collected by this
   Object.assign(made._, { session })
   const scope = scopeOf(tx)
-  return scope === undefined ? made : gateSavepoints(made, scope)
+  return scope === undefined ? made : noteUnsentWrites(gateSavepoints(made, scope), scope)
 }

@@ -117,6 +117,8 @@ export class Loan {
   checkAborted: (() => Promise<void>) | undefined
   /** The objects whose statements pass it. A wrapper may show one again. */
   readonly gated = new WeakSet<object>()
+  /** The writes of Drizzle that the borrower has built, but not used: see unsent-writes.ts. */
+  readonly unsent: Map<object, { begunBy: string; scope: Scope }> = new Map()
   /** The number of statements that have passed. */
   sent = 0
   /** The transaction has ended before its owner did. */

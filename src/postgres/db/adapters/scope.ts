@@ -61,7 +61,7 @@ export class Scope {
   send(text: unknown, send: () => unknown, isOperation?: boolean): unknown {
     const { loan } = this
     if (loan.admitsEnd(text)) return this.end(text as string, send)
-    if (this.#isUndone() && !isSavepointCommand(text)) return Promise.reject(transactionEnded())
+    if (this.isUndone() && !isSavepointCommand(text)) return Promise.reject(transactionEnded())
     // without a context, it may well come from inside the savepoint
     if (this.#root.#child === undefined || loan.isClosed || loan.callerScope === undefined)
       return loan.send(text, send, isOperation)
@@ -98,7 +98,7 @@ export class Scope {
   savepoint(run: (enter: Enter) => unknown, canNest: boolean): Promise<unknown> {
     return new Promise((resolve: (scope: Scope | undefined) => void) => {
       this.loan.admit('savepoint any')
-      if (this.#isUndone()) throw transactionEnded()
+      if (this.isUndone()) throw transactionEnded()
       if (this.loan.outcome !== undefined) return resolve(undefined)
       const begin = (parent: Scope): void => resolve((parent.#child = new Scope(this.loan, parent)))
       const home = this.#home()
@@ -209,7 +209,8 @@ export class Scope {
     return this.#child === undefined ? [] : [this.#child, ...this.#child.#inner()]
   }
 
-  #isUndone(): boolean {
-    return this.#hasFailed || (this.#parent !== undefined && this.#parent.#isUndone())
+  /** Whether it is a savepoint that has failed, or is inside of one. */
+  isUndone(): boolean {
+    return this.#hasFailed || (this.#parent !== undefined && this.#parent.isUndone())
   }
 }

@@ -7,6 +7,7 @@ import { inTurn, type Foreign, type Gate, type Method } from './foreign.ts'
 import { ofPrisma, ofPrisma8 } from './gate-prisma.ts'
 import { callerScopes, type Loan } from './loan.ts'
 import type { Enter, Scope } from './scope.ts'
+import { noteUnsentWrites } from './unsent-writes.ts'
 import { unlessEnded, watchClient, watchConnection, watchKysely, watchPostgresJs } from './watch-end.ts'
 
 /** The first match counts. */
@@ -50,7 +51,7 @@ function ofDrizzle(given: Foreign, scope: Scope): object {
   // a wrapper may lend a savepoint
   if (tx.nestedIndex > 0) scope.loan.lastStatement ??= `release savepoint sp${tx.nestedIndex}`
   tx._ = { ...tx._, session: tx.session }
-  return tx
+  return noteUnsentWrites(tx, scope)
 }
 
 /** The session is a copy, because a transaction shares it with its savepoints, and with a database on a single client. */
