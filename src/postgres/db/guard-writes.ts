@@ -92,11 +92,17 @@ export function refusedCall(call: GuardedCall, log: Log): Promise<never> | undef
     loan.misuse ??= err
     return reported(err)
   }
-  if (transactionCounts.running === 0 || !lacksTx(call)) return undefined
+  return transactionCounts.running > 0 ? refusedByApp(call) : undefined
+}
+
+/** The same for the transactions that the app has begun with Drizzle. */
+function refusedByApp(call: GuardedCall): Promise<never> | undefined {
+  const wouldHang = call.options?.tx === false && call.db().driver === 'pglite'
+  if (!wouldHang && !lacksTx(call)) return undefined
   transactionCounts.quiet = 0
   for (const own of enclosingTransactions.get() ?? []) {
     if (!own.isRunning || isOtherDatabase(own.source, call.db())) continue
-    const err = commitsAlone(call)
+    const err = wouldHang ? lacksSession(call) : commitsAlone(call)
     own.misuse ??= err
     return reported(err)
   }
@@ -124,17 +130,20 @@ function isOpen(loan: Loan): boolean {
 }
 
 function outsideOf(loan: Loan, guard: Guard, call: GuardedCall): MillraceError | undefined {
-  const { name, options } = call
-  if (options?.tx === false) {
+  if (call.options?.tx === false) {
     const { pool } = guard.db
     if (!isOpen(loan) || pool?.hasOneSession !== true || pool.id !== call.db().pool?.id) return undefined
-    return new MillraceError(
-      'TRANSACTION_UNSUPPORTED',
-      `${name} can't use \`{ tx: false }\` on PGlite or a pool of one connection, because it needs a second one: call it before or after the transaction, or use a Postgres server with a larger pool`,
-    )
+    return lacksSession(call)
   }
   if (!lacksTx(call) || (guard.isForOneStore && call.db().drizzle !== guard.db.drizzle)) return undefined
   return commitsAlone(call)
+}
+
+function lacksSession({ name }: GuardedCall): MillraceError {
+  return new MillraceError(
+    'TRANSACTION_UNSUPPORTED',
+    `${name} can't use \`{ tx: false }\` on PGlite or a pool of one connection, because it needs a second one: call it before or after the transaction, or use a Postgres server with a larger pool`,
+  )
 }
 
 function lacksTx({ needsTx, options }: GuardedCall): boolean {

@@ -31,10 +31,19 @@ export async function insideTransaction<T>(database: DrizzlePg, work: () => Prom
   }
 }
 
+let callsBeside = 0
+
+/** Whether an open transaction may be waiting for a call that needs another connection. */
+export function hasCallsBeside(): boolean {
+  return callsBeside > 0
+}
+
 /** Makes a call that is meant to commit on its own, whatever transaction its caller is in. */
 export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
   const found = context.get()
-  return found === undefined ? call() : context.run({ ...found, isBeside: true }, call)
+  if (found === undefined) return call()
+  callsBeside++
+  return context.run({ ...found, isBeside: true }, call).finally(() => callsBeside--)
 }
 
 /** Runs what only happens to start in a transaction, such as a worker or the app's log. Its calls aren't checked, and can't fail the transaction. */

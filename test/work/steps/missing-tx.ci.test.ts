@@ -8,6 +8,7 @@ import { PgSchema, text } from 'drizzle-orm/pg-core'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createSystemPorts, silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { createMillrace } from '../../../src/millrace.ts'
+import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { kinds as borrowers } from '../../postgres/orms/support/borrowers.ts'
 import { uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
 import { poolFor, send } from './support/clients.ts'
@@ -275,6 +276,15 @@ describe('a store', () => {
     const notices = store.stream(uniqueName())
     await store.transaction(() => notices.publish(notice, { tx: false }).then(() => woken))
     expect((await notices.read()).events).toHaveLength(2)
+  })
+
+  it('lets more transactions than its pool holds each make a call with `{ tx: false }`', async () => {
+    const store = createMillrace({ db: createNodePostgresDb({ url: shop.url(), maxConnections: 2 }) })
+    onTestFinished(() => store.close())
+    const notices = store.stream(uniqueName())
+    const publish = () => store.transaction(() => notices.publish(notice, { tx: false }))
+    await Promise.all(Array.from({ length: 30 }, publish))
+    expect((await notices.read()).events).toHaveLength(30)
   })
 
   it('says where to make a call that takes no `tx`', async () => {

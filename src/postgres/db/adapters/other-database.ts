@@ -7,7 +7,9 @@ export function isOtherDatabase(client: object, db: Db): boolean {
   const { id } = poolOf(client)
   if (hasMethod(id, 'execProtocol')) return id !== db.pool?.id
   const theirs = nameIn(id)
-  const ours = nameIn(db.pool?.id ?? { connectionString: db.httpAddress?.().url })
+  // the name under which `testApp` serves its PGlite
+  const ours =
+    db.driver === 'pglite' ? 'postgres' : nameIn(db.pool?.id ?? { connectionString: db.httpAddress?.().url })
   return theirs !== '' && ours !== '' && theirs !== ours
 }
 

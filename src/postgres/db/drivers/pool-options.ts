@@ -1,5 +1,6 @@
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { poolWith } from '../adapters/pool-of.ts'
+import { hasCallsBeside } from '../open-transaction.ts'
 import { connectWatched } from '../pool-watch.ts'
 import type { DrizzlePg, PoolFacts } from '../port.ts'
 import { assertDatabaseUrls, connectionStringOf } from './database-url.ts'
@@ -48,6 +49,12 @@ export function openPool<OwnPool extends object, Client extends PooledClient>(
     if (!checked) assertDatabaseUrls(options)
     checked = true
     return connectWatched<Client>(pool, connect)
+  }
+  if (!factsOf(pool).hasOneSession) {
+    const connectBeside = connectWithSpare<Client>(pool)
+    const connectUsually = pool.connect.bind(pool) as () => Promise<Client>
+    // transactions that fill the pool would each wait for their call with `{ tx: false }`
+    pool.connectForStatement = () => (hasCallsBeside() ? connectBeside() : connectUsually())
   }
   return made
 }

@@ -15,7 +15,7 @@ type ConnectCallback<Client> = (error: unknown, client?: Client, release?: unkno
 /** What the pools of `pg` and Neon have in common. */
 export interface Pool<Client extends PooledClient> {
   connect(callback?: ConnectCallback<Client>): unknown
-  /** A shared pool has another way for single statements. */
+  /** Another way for single statements, which may take a spare connection. */
   connectForStatement?: () => Promise<Client>
   readonly totalCount?: number
   end(): Promise<void>
