@@ -2,10 +2,12 @@
 // schema's output, which a second run could reject or change again, and notes that in a header.
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { checksum } from '../../base/json/checksum.ts'
-import { jsonTextOf, copyWritten, isRecord, Serialized } from '../../base/json/json-text-of.ts'
+import { copyWritten, Serialized } from '../../base/json/copy-written.ts'
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { mistakeOf } from '../../base/json/schema-mistake.ts'
 import type { Mistake } from '../../base/json/validation/check.ts'
 import type { StandardSchema } from '../../base/json/standard-schema.ts'
+import { isPlainObject } from '../../base/names/labels.ts'
 import { checkedHeader } from '../../work/queues/run-headers.ts'
 
 /** An event or a message. */
@@ -30,7 +32,7 @@ export async function checkWritten<Item extends WithData>(
   const result = 'then' in validating ? await validating : validating
   if (result.issues) throw refuse(mistakeOf(result.issues))
   // the write reports headers that aren't an object
-  if (!isRecord(headers)) return written
+  if (!isPlainObject(headers)) return written
   const text = textOf(result.value)
   return {
     ...written,

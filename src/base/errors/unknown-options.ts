@@ -92,19 +92,27 @@ export function refuseUnknown<Handle extends object>(
     const member = members?.[name]
     if (member === undefined) continue
     if (typeof member !== 'function') refuseUnknown(member, known as KnownCalls)
+    else if ('()' in known)
+      members[name] = checkDirect(known, (...given) => refuseUnknown(member(...given) as object, known))
     else
       members[name] = (...given) => {
-        const direct = (known as KnownCalls)['()']
         try {
-          assertArguments((direct ?? known) as KnownArguments, given)
+          assertArguments(known as KnownArguments, given)
         } catch (error) {
-          if (direct) throw error
           return refuse(error, given)
         }
-        return direct ? refuseUnknown(member(...given) as object, known as KnownCalls) : member(...given)
+        return member(...given)
       }
   }
   return handle
+}
+
+/** Makes a call that returns no promise check its arguments first, if they are known. It throws its refusal. */
+export function checkDirect(known: KnownCalls | undefined, call: Method): Method {
+  return (...given) => {
+    if (known) assertArguments(known['()'] as KnownArguments, given)
+    return call(...given)
+  }
 }
 
 /** By itself, a result's field such as `attempts` is meant as an option. */

@@ -86,7 +86,7 @@ export function assertText(value: string, field: string, maxLength = Infinity): 
 }
 
 /** JSON would not keep the entries of a Map, a `Headers` or an array. */
-function isPlainObject(value: unknown): value is object {
+export function isPlainObject(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)
   // not compared with Object.prototype, since the object may come from another realm

@@ -1,6 +1,11 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
 // each of its calls, and `expose` does the rest, in the order of `enter`, `start` and `make`.
-import { type KnownCalls, type KnownArguments, assertArguments } from '../../base/errors/unknown-options.ts'
+import {
+  type KnownCalls,
+  type KnownArguments,
+  assertArguments,
+  checkDirect,
+} from '../../base/errors/unknown-options.ts'
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
 import { transactionCounts } from './adapters/app-transaction.ts'
 import { lending } from './adapters/lend.ts'
@@ -112,13 +117,7 @@ export function expose<Handle extends object, Opened extends Target>(
   function memberOf(name: string, described: Call | Branch | 'direct'): object {
     const methodOf = (opened: Opened): Method => handleOf(opened)[name]!
     const own = known[name] as KnownCalls | undefined
-    const assertDirect = (given: unknown[]): void =>
-      own && assertArguments(own['()'] as KnownArguments, given)
-    if (described === 'direct')
-      return (...given: unknown[]) => {
-        assertDirect(given)
-        return methodOf(path.open())(...given)
-      }
+    if (described === 'direct') return checkDirect(own, (...given) => methodOf(path.open())(...given))
     const fullName = owner === undefined ? name : `${owner}.${name}`
     if (!('calls' in described)) {
       const call = { ...described, takes: known[name] as KnownArguments | undefined }
@@ -126,14 +125,14 @@ export function expose<Handle extends object, Opened extends Target>(
     }
     const { calls, assertName } = described
     if (assertName === undefined) return expose<object, Opened>(calls, own!, path, methodOf, name)
-    return (...given: [name: string, options?: object]) => {
-      assertDirect(given)
-      assertName(given[0])
+    return checkDirect(own, (...given) => {
+      const named = given[0] as string
+      assertName(named)
       return {
-        name: given[0],
-        ...expose<object, Opened>(calls, own!, path, (opened) => methodOf(opened)(...given), given[0]),
+        name: named,
+        ...expose<object, Opened>(calls, own!, path, (opened) => methodOf(opened)(...given), named),
       }
-    }
+    })
   }
   const exposed: Record<string, object> = {}
   for (const [name, described] of Object.entries<Call | Branch | 'direct'>(table))
