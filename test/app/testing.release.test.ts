@@ -1,4 +1,5 @@
 import { eq } from 'drizzle-orm'
+import { drizzle as onPg } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
 import { drizzle } from 'drizzle-orm/pglite'
 import pg from 'pg'
@@ -7,6 +8,7 @@ import { expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { defineApp } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
+import type { DrizzlePg } from '../../src/postgres/db/port.ts'
 import { parseWebhook } from '../../src/webhooks/signing/receive.ts'
 import { freePort } from '../support/free-port.ts'
 import { appWith, call } from './support/apps.ts'
@@ -318,4 +320,18 @@ it("C1: a consumer takes a client at the test's address, and a source's events f
   await app.store.stream('stripe').publish({ type: 'invoice.voided', data: {} })
   await consumer.reached((await stripe.publish({ type: 'invoice.paid', data: {} })).offset)
   expect((await db.query('table types')).rows).toEqual([{ type: 'invoice.paid', headers: null }])
+})
+
+it("refuses a write beside Drizzle's transaction, which would wait for the only session", async () => {
+  const app = defineApp()
+  const [notices, notice] = [app.stream('notices'), { type: 'made', data: 1 }]
+  const test = await openTestApp(app)
+  const served = onPg(await test.listen())
+  onTestFinished(() => served.$client.end())
+  for (const own of [drizzle({ client: test.pglite }), served] as DrizzlePg[]) {
+    await expect(own.transaction(() => notices.publish(notice))).rejects.toThrow('would commit on its own')
+    await expect(own.transaction(() => notices.publish(notice, { tx: false }))).rejects.toThrow('on PGlite')
+    await own.transaction((tx) => notices.publish(notice, { tx }))
+  }
+  expect((await notices.read()).events).toHaveLength(2)
 })

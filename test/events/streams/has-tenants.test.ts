@@ -39,7 +39,7 @@ it('reads only new events once it has searched a stream, and misses none that co
   await db.drizzle.transaction(async (tx) => {
     await store.stream('prices').publish({ ...event, tenant: 'acme' }, { tx })
     for (const name of ['prices', 'rates']) {
-      await store.stream(name).publish(event)
+      await store.stream(name).publish(event, { tx: false })
       for (const _ of [1, 2, 3]) await assertNoTenants(db, name)
     }
   })

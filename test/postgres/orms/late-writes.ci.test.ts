@@ -5,13 +5,10 @@ import { Pool as NeonPool } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle as onNeon } from 'drizzle-orm/neon-serverless'
 import { drizzle as onPg } from 'drizzle-orm/node-postgres'
-import { drizzle as onPglite } from 'drizzle-orm/pglite'
 import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
 import pg from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../../src/app/entries/node-app.ts'
-import { testApp } from '../../../src/app/testing/test-app.ts'
 import { slowsPromises } from '../../../src/base/ports/async-context.ts'
 import type { Millrace } from '../../../src/millrace.ts'
 import { enclosingTransactions } from '../../../src/postgres/db/adapters/app-transaction.ts'
@@ -223,18 +220,4 @@ it("Q3: watches Drizzle's CommonJS build from its first write on", async () => {
   await own.transaction(publish)
   await expect(publish(await own.transaction(async (tx: DrizzlePg) => tx))).rejects.toThrow(ended)
   expect(await stored()).toEqual({ rows: 0, events: 1 })
-})
-
-it("refuses a write beside Drizzle's transaction under testApp, which would wait for it", async () => {
-  const app = defineApp()
-  const [notices, notice] = [app.stream('notices'), { type: 'made', data: 1 }]
-  const test = await testApp(app)
-  const served = onPg(await test.listen())
-  onTestFinished(() => served.$client.end().then(test.close))
-  for (const own of [onPglite({ client: test.pglite }), served] as DrizzlePg[]) {
-    await expect(own.transaction(() => notices.publish(notice))).rejects.toThrow(alone)
-    await expect(own.transaction(() => notices.publish(notice, { tx: false }))).rejects.toThrow('on PGlite')
-    await own.transaction((tx) => notices.publish(notice, { tx }))
-  }
-  expect((await notices.read()).events).toHaveLength(2)
 })
