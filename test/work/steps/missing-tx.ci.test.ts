@@ -84,48 +84,6 @@ describe.each([
     expect([await rows(), await events()]).toEqual([[], []])
   })
 
-  if (extent(way === 'drains', true)) {
-    it('R2 C1: fails for a write of Drizzle that is never awaited', async () => {
-      const { run, rows } = await play({
-        delete: ({ tx, titles }) => void tx.delete(titles),
-        insert: ({ tx, titles }) => void tx.insert(titles).values({ title: 'lost' }).onConflictDoNothing(),
-        update: ({ tx, titles }) => void tx.update(titles).set({ title: 'lost' }),
-        execute: ({ tx, titles }) => void tx.execute(sql`delete from ${titles}`),
-        with: ({ tx, titles }) => void tx.with().delete(titles),
-        'delete in a savepoint': ({ tx, titles }) =>
-          tx.transaction(async (inner) => void inner.delete(titles)),
-      })
-      for (const [title, error] of Object.entries(await run()))
-        expect(error).toContain(`tx.${title.split(' ')[0]} has built a query that never ran`)
-      expect(await rows()).toEqual([])
-    })
-
-    it('commits if each write of Drizzle is used in some way, or belongs to a savepoint that has failed', async () => {
-      const add = ({ tx, titles }) => tx.insert(titles).values({ title: 'added' })
-      const programs = {
-        returned: add,
-        executed: (given) => add(given).execute(),
-        unawaitedBranch: (given) => [1].forEach(async () => await add(given)),
-        prepared: (given) => add(given).prepare(uniqueName()).execute(),
-        printed: (given) => add(given).toSQL(),
-        embedded: (given) => given.tx.execute(sql`with added as ${add(given)} select 1`),
-        commonTable(given) {
-          const added = given.tx.$with('added').as(add(given).returning())
-          return given.tx.with(added).select().from(added)
-        },
-        read: ({ tx, titles }) => void tx.select().from(titles),
-        undone: ({ tx, titles }) =>
-          tx
-            .transaction(async (inner) => [inner.delete(titles), inner.insert(titles).values([])])
-            .catch(ignore),
-        refused: ({ tx, notices }) => notices.publish({ type: '', data: 1 }, { tx }).catch(ignore),
-      }
-      const { run, rows } = await play(programs)
-      expect(Object.entries(await run()).filter(([, error]) => error !== null)).toEqual([])
-      expect(await rows()).toHaveLength(Object.keys(programs).length + 6)
-    })
-  }
-
   it('Q3: lets a call with `{ tx: false }` commit on its own', async () => {
     const { run, rows, events } = await play({
       async kept({ app, job, notices, publish }) {
@@ -222,6 +180,47 @@ describe.each([
     woken.open()
     await expect(call).rejects.toThrow('would commit on its own')
     expect(await events()).toEqual([])
+  })
+
+  if (extent(way !== 'drains', false)) return
+
+  it('R2 C1: fails for a write of Drizzle that is never awaited', async () => {
+    const { run, rows } = await play({
+      delete: ({ tx, titles }) => void tx.delete(titles),
+      insert: ({ tx, titles }) => void tx.insert(titles).values({ title: 'lost' }).onConflictDoNothing(),
+      update: ({ tx, titles }) => void tx.update(titles).set({ title: 'lost' }),
+      execute: ({ tx, titles }) => void tx.execute(sql`delete from ${titles}`),
+      with: ({ tx, titles }) => void tx.with().delete(titles),
+      'delete in a savepoint': ({ tx, titles }) => tx.transaction(async (inner) => void inner.delete(titles)),
+    })
+    for (const [title, error] of Object.entries(await run()))
+      expect(error).toContain(`tx.${title.split(' ')[0]} has built a query that never ran`)
+    expect(await rows()).toEqual([])
+  })
+
+  it('commits if each write of Drizzle is used in some way, or belongs to a savepoint that has failed', async () => {
+    const add = ({ tx, titles }) => tx.insert(titles).values({ title: 'added' })
+    const programs = {
+      returned: add,
+      executed: (given) => add(given).execute(),
+      unawaitedBranch: (given) => [1].forEach(async () => await add(given)),
+      prepared: (given) => add(given).prepare(uniqueName()).execute(),
+      printed: (given) => add(given).toSQL(),
+      embedded: (given) => given.tx.execute(sql`with added as ${add(given)} select 1`),
+      commonTable(given) {
+        const added = given.tx.$with('added').as(add(given).returning())
+        return given.tx.with(added).select().from(added)
+      },
+      read: ({ tx, titles }) => void tx.select().from(titles),
+      undone: ({ tx, titles }) =>
+        tx
+          .transaction(async (inner) => [inner.delete(titles), inner.insert(titles).values([])])
+          .catch(ignore),
+      refused: ({ tx, notices }) => notices.publish({ type: '', data: 1 }, { tx }).catch(ignore),
+    }
+    const { run, rows } = await play(programs)
+    expect(Object.entries(await run()).filter(([, error]) => error !== null)).toEqual([])
+    expect(await rows()).toHaveLength(Object.keys(programs).length + 6)
   })
 })
 
