@@ -236,7 +236,7 @@ export interface Step {
    * you start more than 1,000 calls at once, none of them runs.
    *
    * A waiting run blocks its `key`, unless the job has `keyOrder: false`. So calling its own job with its own key
-   * fails, and runs that call each other's keys deadlock (J12).
+   * fails. If runs call each other's keys, the call that closes the cycle fails (J12).
    *
    * @example
    * const sent = await step.call('greet', welcome, user)

@@ -169,6 +169,10 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['UPDATE', 'streams', 'keep_unread', 'UPDATE (drops_unread)', 'streams'],
     ['SELECT', 'reader_states', 'missed', 'SELECT (hold_reported_at)', 'reader_states'],
   ],
+  '0106_lose_nothing': [
+    ['SELECT', 'offsets', 'offset', 'SELECT (seek_id)', 'offsets'],
+    ['UPDATE', 'offsets', 'offset', 'UPDATE (seek_id)', 'offsets'],
+  ],
 }
 
 function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {
