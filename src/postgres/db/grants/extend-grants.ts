@@ -273,6 +273,7 @@ const needsOf: Record<string, Needs> = {
     'DELETE paces': { paces: 'UPDATE (next_at)' },
   },
   '0115_settle_webhook': { 'EXECUTE wake_webhook': { events_after: 'EXECUTE' } },
+  '0106_lose_nothing': { 'INSERT horizon_marks': { workers: 'SELECT', deployments: 'SELECT' } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
