@@ -73,7 +73,7 @@ export const ofParseWebhook: KnownArguments = [parseWebhookTakes0]
 export const ofVerifyWebhook: KnownArguments = [parseWebhookTakes0]
 
 const storeTakesStreamConsumerItself: KnownArguments = [1]
-const storeTakesStreamConsumerSave: KnownArguments = [1, { from: 1, onManaged: 1, tx: 1 }]
+const storeTakesStreamConsumerSave: KnownArguments = [1, { from: 1, guard: 1, onManaged: 1, tx: 1 }]
 const storeTakesStreamConsumerOffset0: Fields = { tx: 1 }
 const storeTakesStreamConsumerOffset: KnownArguments = [storeTakesStreamConsumerOffset0]
 const storeTakesStreamConsumerSeek: KnownArguments = [1, storeTakesStreamConsumerOffset0]

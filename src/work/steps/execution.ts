@@ -160,7 +160,11 @@ export class Execution {
     await this.#journal.load()
     this.#endedBefore = this.#journal.ended.length
     this.replayedThrough = replayedThrough(this.#parts.message, this.#journal)
-    this.replay = new Replay(this.#journal.reachedSteps(), this.#journal.seen, suspendedAt(this.#parts.message, this.#journal))
+    this.replay = new Replay(
+      this.#journal.reachedSteps(),
+      this.#journal.seen,
+      suspendedAt(this.#parts.message, this.#journal),
+    )
     this.#turn()
     return !this.#hasEnded
   }
