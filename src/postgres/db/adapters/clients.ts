@@ -170,7 +170,7 @@ function pastCache<Client extends Transaction>(over: (client: Client) => Send): 
     const send = over(client)
     if (isSingleUse(client)) return send
     return async ({ pieces, values }) =>
-      uncached(() => send({ pieces: pieces.with(-1, uniqueStatement(pieces.at(-1)!)), values }))
+      uncached(() => send({ pieces: [...pieces.slice(0, -1), uniqueStatement(pieces.at(-1)!)], values }))
   }
 }
 
