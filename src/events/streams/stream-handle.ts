@@ -35,7 +35,7 @@ import {
 } from './subscribe.ts'
 import type { OwnSaves } from './track-offset.ts'
 import { trimStream } from './trim-stream.ts'
-import { assertEvent } from './validate-event.ts'
+import { assertEvent, isParsed } from './validate-event.ts'
 import { byLibrary } from './audit.ts'
 
 /** Event types of a stream and the data of each: `{ 'order.created': { total: number } }`. */
@@ -347,7 +347,8 @@ function createConsumerHandle<Events extends EventMap>(
 export function encodeEvent(event: EventOf<EventMap>, codec: Codec, at = ''): NewEvent {
   assertEvent(event, at)
   const { type, data, key, tenant, headers } = event
-  return { type, key, tenant, headers, dataText: encodeWith(codec, data, type) }
+  const encoded = { type, key, tenant, headers, dataText: encodeWith(codec, data, type) }
+  return codec === jsonCodec ? Object.assign(encoded, { [isParsed]: true }) : encoded
 }
 
 function decode<Events extends EventMap>(event: StoredEvent, codec: Codec = jsonCodec): ReadEventOf<Events> {

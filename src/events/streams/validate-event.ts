@@ -8,7 +8,7 @@ const maxTypeLength = 256
 /** Long enough for any id or path; keys are compared and indexed. */
 const maxKeyLength = 512
 
-/** Marks an event whose data was cut out of a text that is valid JSON, so that it isn't parsed again. */
+/** Marks an event whose data is known to be valid JSON, so that it isn't parsed again. */
 export const isParsed: unique symbol = Symbol('isParsed')
 
 /**
