@@ -130,8 +130,7 @@ function adviceFor(name: string, names: readonly string[]): string {
   if (name === 'tenant')
     return `${unknown}: unless another argument takes it, the call reaches every tenant, so check the \`tenant\` of what you read`
   if (name === 'tx') return 'has no effect here: pass `{ tx }` last, to a call that can join a transaction'
-  if (names.includes('tenant') && meansTenant(name))
-    return `${unknown}: use \`tenant\`, or the call covers all tenants`
+  if (names.includes('tenant') && meansTenant(name)) return `${unknown}: use \`tenant\` to name the customer`
   const cursor = names.find((other) => /^(after|before|cursor)$/.test(other))
   if (cursor && /^(after|cursor|next)$/.test(name))
     return `${unknown}: pass a page's \`next\` as \`${cursor}\``

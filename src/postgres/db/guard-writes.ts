@@ -156,7 +156,7 @@ function commitsAlone({ name, options }: GuardedCall): MillraceError {
   const problem = options?.tx === undefined ? missing : 'is the whole database'
   return refusal(
     'tx',
-    `${problem}: inside a transaction, ${name} would commit on its own, even after a rollback. Pass the transaction's \`{ tx }\`, or \`{ tx: false }\` if you mean that`,
+    `${problem}: inside a transaction, ${name} would commit on its own, even after a rollback. Pass the transaction's \`{ tx }\`. Only pass \`{ tx: false }\` if it has to survive a rollback`,
   )
 }
 
@@ -169,7 +169,7 @@ function isWholeDatabase(tx: object): boolean {
 export function sendsAgain(what: string): MillraceError {
   return refusal(
     'sendsInReplay',
-    `is not set: in a rebuild or a replay, ${what} would take effect again. Leave it out if \`isReplay\` is true, or give the consumer \`sendsInReplay: true\` if you mean that`,
+    `is not set: in a rebuild or a replay, ${what} would take effect again. Skip that call if \`isReplay\` is true. To repeat it on purpose, give the consumer \`sendsInReplay: true\``,
   )
 }
 

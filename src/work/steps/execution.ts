@@ -247,7 +247,7 @@ export class Execution {
     if (this.#hasEnded || !this.replay.repeats(this.#seen) || originalAttempt(this.#parts.message))
       return undefined
     const error = giveUp(
-      `${call} is outside of a step, so it would happen again each time the run continues. Move it into step.run, or into step.transaction with { tx }`,
+      `${call} is outside of a step, so it would happen again each time the run continues. It has already happened once. Move it into step.transaction, and pass { tx }`,
     )
     this.#failWith(error)
     this.#takeTurn()
