@@ -62,7 +62,7 @@ function sendCallsOf(job: DeclaredJob): Calls<Sends> {
     return [await Promise.all(messages), copy]
   }
   return {
-    send: { options: 1, wakes: 'queues', adds: true, prepare: send },
+    send: { options: 1, wakes: 'queues', adds: 'data', prepare: send },
     sendMany: { options: 1, wakes: 'queues', adds: true, prepare: sendMany },
   }
 }

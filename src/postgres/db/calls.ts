@@ -31,8 +31,8 @@ export interface Call {
   wakes?: 'all' | 'queues' | 'itself' | 'nobody'
   /** Whether a consumer's replay must not repeat it: see guard-writes.ts. Default: whether it is a write. */
   sends?: boolean
-  /** It adds events or messages, so the replay of a run must not repeat it: see guard-repeats.ts. */
-  adds?: true
+  /** It adds events or messages, so the replay of a run must not repeat it: see guard-repeats.ts. `data`: its first argument is the user's own. */
+  adds?: true | 'data'
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
@@ -148,7 +148,7 @@ function enter<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
-  const repeat = call.adds && refusedRepeat(name, given)
+  const repeat = call.adds && refusedRepeat(name, call.adds, given)
   if (repeat !== undefined) return repeat
   const options = optionsOf(call, given)
   const tx = options?.tx

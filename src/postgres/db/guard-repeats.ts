@@ -17,9 +17,14 @@ export function outsideReplays<T>(work: () => T): T {
 }
 
 /** The answer to a publish or a send that a replay refuses. Undefined: none does. */
-export function refusedRepeat(name: string, [items, options]: unknown[]): Promise<never> | undefined {
+export function refusedRepeat(
+  name: string,
+  adds: true | 'data',
+  [items, options]: unknown[],
+): Promise<never> | undefined {
   const guard = context.get()
-  if (guard === undefined || hasKey(options) || [items].flat().every(hasKey)) return undefined
+  if (guard === undefined || hasKey(options) || (adds !== 'data' && [items].flat().every(hasKey)))
+    return undefined
   const error = guard(name)
   if (error === undefined) return undefined
   const refused = Promise.reject(error)

@@ -105,6 +105,9 @@ describeBothWays((open) => {
     await topic.bind(queue.name)
     const sends = [
       (keys) => other.send(null, keys),
+      // in a job's data, these mean nothing to Millrace
+      (keys) => other.send({ idempotencyKey: 'payment 1' }, keys),
+      (keys) => other.send([], keys),
       (keys) => other.sendMany([{ data: null, ...keys }]),
       (keys) => queue.send({ data: 1, ...keys }),
       (keys) => queue.sendMany([{ data: 1, ...keys }]),
