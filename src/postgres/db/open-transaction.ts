@@ -1,7 +1,7 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { createAsyncContext } from '../../base/ports/async-context.ts'
 import type { Log } from '../../base/ports/ports.ts'
-import { enclosingTransactions } from './adapters/app-transaction.ts'
+import { enclosingTransactions, transactionCounts } from './adapters/app-transaction.ts'
 import { assertTransaction, isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { withoutCallers } from './adapters/loan.ts'
@@ -41,9 +41,10 @@ export function hasCallsBeside(): boolean {
 /** Makes a call that is meant to commit on its own, whatever transaction its caller is in. */
 export function besideTransaction<T>(call: () => Promise<T>): Promise<T> {
   const found = context.get()
-  if (found === undefined) return call()
+  if (found === undefined && transactionCounts.running === 0) return call()
   callsBeside++
-  return context.run({ ...found, isBeside: true }, call).finally(() => callsBeside--)
+  const made = found === undefined ? call() : context.run({ ...found, isBeside: true }, call)
+  return made.finally(() => callsBeside--)
 }
 
 /** Runs what only happens to start in a transaction, such as a worker or the app's log. Its calls aren't checked, and can't fail the transaction. */

@@ -285,9 +285,10 @@ describe('a store', () => {
     const store = createMillrace({ db: createNodePostgresDb({ url: shop.url(), maxConnections: 2 }) })
     onTestFinished(() => store.close())
     const notices = store.stream(uniqueName())
-    const publish = () => store.transaction(() => notices.publish(notice, { tx: false }))
-    await Promise.all(Array.from({ length: 30 }, publish))
-    expect((await notices.read()).events).toHaveLength(30)
+    const publish = () => notices.publish(notice, { tx: false })
+    await Promise.all(Array.from({ length: 30 }, () => store.transaction(publish)))
+    await Promise.all(Array.from({ length: 30 }, () => store.db.drizzle.transaction(publish)))
+    expect((await notices.read()).events).toHaveLength(60)
   })
 
   it('says where to make a call that takes no `tx`', async () => {
