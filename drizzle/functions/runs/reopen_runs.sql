@@ -73,5 +73,6 @@ BEGIN
       DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
     END IF;
   END LOOP;
+  PERFORM "millrace"."take_back_reached"(p_ids);
 END
 $$;

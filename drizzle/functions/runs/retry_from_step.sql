@@ -30,6 +30,7 @@ BEGIN
   PERFORM "millrace"."redrive_dead_letters"(p_job, ARRAY[p_id], 1);
   IF v_first.state IN ('succeeded', 'timedOut') THEN
     PERFORM "millrace"."forget_step"(p_id, p_name, v_first.kind);
+    PERFORM "millrace"."take_back_reached"(ARRAY[p_id]);
   END IF;
   RETURN 'retried';
 END

@@ -1,7 +1,7 @@
 // A run that continues calls its handler from the top, also what that publishes or sends outside of steps.
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { retryAfter } from '../../../src/app/entries/node-app.ts'
+import { retryAfter, snooze } from '../../../src/app/entries/node-app.ts'
 import { uniqueName } from './support/app-hosts.ts'
 import { describeBothWays } from './support/both-ways.ts'
 
@@ -123,6 +123,34 @@ describeBothWays((open) => {
     expect(await errorsWith({})).toEqual(sends.map(() => expect.stringContaining('is outside of a step')))
     expect(await errorsWith({ dedupeKey: 'a' })).toEqual(sends.map(() => null))
   })
+
+  it.each(['reserve', 'charge'])(
+    'R10: after a retry from the step "%s", a publish after the last step is no repeat',
+    async (fromStep) => {
+      const { app, start, until } = open()
+      const notices = app.stream(uniqueName())
+      let isDeclined = true
+      let snoozes = 0
+      const job = app.job(uniqueName(), { maxAttempts: 1 }, async ({ step }) => {
+        await step.run('reserve', ignore)
+        try {
+          await step.run('charge', () => void (isDeclined && expect.unreachable()))
+        } catch (error) {
+          await rest(step)
+          throw error
+        }
+        if (snoozes++ === 0) throw snooze(1)
+        await notices.publish({ type: 'paid', data: 1 })
+      })
+      await start()
+      const run = await job.send()
+      await until(job, run, 'failed')
+      isDeclined = false
+      await job.retry(run.id, { fromStep })
+      expect(await until(job, run)).toMatchObject({ state: 'succeeded' })
+      expect((await notices.read()).events).toHaveLength(1)
+    },
+  )
 
   it("R10: a request publishes during a replay, and the run's hook publishes its failure", async () => {
     const { app, start, until } = open()
