@@ -301,7 +301,7 @@ function createConsumerHandle<Events extends EventMap>(
     name: id.consumer,
     offset: (options) => getOffset(db, id, options),
     async save(offset, options) {
-      const { guard } = saves
+      const guard = saves.guard?.guardFor(offset)
       forgetEnded()
       const saved = await saveOffset(db, id, offset, {
         ...options,

@@ -297,7 +297,7 @@ function yieldFirst<Event>(state: State, decode: (event: StoredEvent) => Event):
   state.buffer.shift()
   state.previous = state.done
   state.position = state.done = first.offset
-  state.tracker?.guardSaves()
+  state.tracker?.guardSaves(first.offset)
   return event
 }
 

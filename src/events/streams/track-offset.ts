@@ -18,7 +18,9 @@ export interface OffsetTracker extends SeekGuard {
   /** A save has found a seek back, so the subscription has to start again. */
   readonly isOutdated: boolean
   /** Call it for each event that is yielded: the handle's saves are then for this subscription. */
-  guardSaves(): void
+  guardSaves(offset: number): void
+  /** For a save of the handle, which may come late: for an event that was only yielded before a seek back. */
+  guardFor(offset: number): SeekGuard
   /** Set when the subscription ends. Only the handle's next save can still be for one of its events. */
   hasEnded?: boolean
   /** The saved offset. */
@@ -37,6 +39,8 @@ export function trackOffset(db: Db, id: ConsumerId, saves: OwnSaves): OffsetTrac
   let seenSave: OwnSaves['last']
   let seekId: string | null = null
   let isOutdated = false
+  let yielded = 0
+  let beforeSeek: { seekId: string | null; yielded: number } = { seekId, yielded }
   // a consumer that was deleted has lost its id
   const isNewSeek = (found: string | null): boolean => found !== null && found !== seekId
   return {
@@ -49,12 +53,20 @@ export function trackOffset(db: Db, id: ConsumerId, saves: OwnSaves): OffsetTrac
     notice(found) {
       isOutdated ||= isNewSeek(found)
     },
-    guardSaves() {
+    guardSaves(offset) {
+      yielded = offset
       saves.guard = this
+    },
+    guardFor(offset) {
+      return yielded < offset && offset <= beforeSeek.yielded
+        ? { seekId: beforeSeek.seekId, notice: this.notice }
+        : this
     },
     async start() {
       seenSave = saves.last
       const found = await findOffset(db, id)
+      if (isNewSeek(found?.seekId ?? null)) beforeSeek = { seekId, yielded }
+      yielded = found?.saved ?? 0
       seekId = found?.seekId ?? null
       isOutdated = false
       return (seen = found?.saved ?? 0)

@@ -442,6 +442,18 @@ describe("a subscription and its consumer's offset", () => {
     },
   )
 
+  it('S12: a late save for an event from before a seek back does not undo it', async () => {
+    const { stream, consumer, events, publish } = await subscribed()
+    const [second, third] = [await publish('second'), await publish('third')]
+    await take(events, 2)
+    await stream.consumer('c').seek(0)
+    await consumer.save(second)
+    expect(await take(events, 1)).toEqual(['first'])
+    expect(await consumer.save(third)).toBe(0)
+    expect(await take(events, 2)).toEqual(['second', 'third'])
+    expect(await consumer.save(third)).toBe(third)
+  })
+
   it('S12: notices a seek that undoes a save without from in a transaction', async () => {
     const { millrace, stream, consumer, events, publish, first } = await subscribed()
     const second = await publish('second')
