@@ -397,6 +397,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('hold_dedupe_key', 0, id, 'held')
     await call('steps_from', 0, 'all')
     await call('retry_from_step', 'job', 0, 'all')
+    await call('take_back_reached', [0])
     await call('forget_step', 0, 'all', 'callMany')
     await call('withdraw_output', 0, ['all'], 1)
     await call('selected_runs', id, null, 'x')
