@@ -159,17 +159,20 @@ async function retentionBounds(db: Db): Promise<Bound[]> {
 
 /**
  * A query for the streams of which replaced code keeps more, and still runs. What has replaced it may be a laptop or a preview (J5).
- * After a real deploy, the shorter retention only waits until the old processes have ended.
+ * Code without a retention keeps everything, unless it is an operator who has set one. After a real deploy, the shorter retention only waits until the old processes have ended.
  */
 function disputedStreams(db: Db): SQL {
   const { deployments, streams, workers } = db.tables
   return sql`select t.id from ${workers} w
     cross join lateral (
-      select d.declarations from ${deployments} d where d.hash = w.hash and d.state <> 'current' offset 0) d
+      select d.app, d.declarations from ${deployments} d where d.hash = w.hash and d.state <> 'current' offset 0) d
     cross join lateral jsonb_to_recordset(d.declarations -> 'streams') as k (name text, retention jsonb)
     cross join lateral jsonb_to_record(k.retention) as r ("ageMs" bigint, count bigint, "keepUnread" boolean)
     cross join lateral (select t.* from ${streams} t where t.name = k.name offset 0) t
-    where w.kind = 'app' and k.retention is not null
+    where w.kind = 'app' and (k.retention is not null or exists (
+        select from ${deployments} c
+        cross join lateral jsonb_to_recordset(c.declarations -> 'streams') as n (name text, retention jsonb)
+        where c.app = d.app and c.state = 'current' and n.name = k.name and n.retention is not null offset 0))
       and (coalesce(t.retain_age_ms < r."ageMs", t.retain_age_ms is not null)
         or coalesce(t.retain_count < r.count, t.retain_count is not null)
         or t.drops_unread and r."keepUnread" is not false or r."keepUnread" and not t.keep_unread)

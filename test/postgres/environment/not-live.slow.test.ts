@@ -162,6 +162,34 @@ describe("a developer's machine", () => {
     await branch.app.close()
   })
 
+  it("J5: nor does a stream's first retention apply while production's code has none", async () => {
+    const database = await createMigratedDatabase()
+    onTestFinished(() => database.drop())
+    const start = async (options: object) => {
+      Reflect.deleteProperty(globalThis, Symbol.for('millrace.started'))
+      const app = appWith({ DATABASE_URL: database.url })
+      const orders = app.stream('orders', options)
+      app.job('ship', {}, () => {})
+      await app.start()
+      return { app, orders }
+    }
+    const production = await start({})
+    await production.orders.publishMany([1, 2, 3].map((data) => ({ type: 'paid', data })))
+    const { db } = appWith({ DATABASE_URL: database.url }).store
+    await expect
+      .poll(async () => (await db.drizzle.execute('select from millrace.workers')).rows)
+      .toHaveLength(1)
+    const branch = await start({ retention: { count: 1 } })
+    const left = async () => (
+      await runRetention(db, createSystemPorts()),
+      (await branch.orders.read()).events
+    )
+    expect(await left()).toHaveLength(3)
+    await production.app.close()
+    await expect.poll(left).toHaveLength(1)
+    await branch.app.close()
+  })
+
   it('J5: a script without an id leaves the declarations of a deploy that has one', async () => {
     const DATABASE_URL = await remoteUrl()
     await runtimeOf(declare(appWith({ DATABASE_URL, MILLRACE_DEPLOYMENT: '1' }), 'production').app).ready()
