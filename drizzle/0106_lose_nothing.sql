@@ -1,12 +1,4 @@
 -- Compatible with processes that know 0097_older_grants.
-ALTER TABLE "millrace"."ancestry" ADD COLUMN "table_oid" bigint DEFAULT '"millrace"."ancestry"'::regclass::oid::bigint NOT NULL;
---> statement-breakpoint
-ALTER TABLE "millrace"."job_triggers" ADD COLUMN "reserved_ids" jsonb;
---> statement-breakpoint
-ALTER TABLE "millrace"."offsets" ADD COLUMN "seek_id" uuid;
---> statement-breakpoint
-ALTER TABLE "millrace"."workers" ADD COLUMN "hash" text;
---> statement-breakpoint
 -- From drizzle/functions/queues/keep_later_sends.sql
 -- Keeps events from replacing the runs that were sent after them (Q13). If such a run has an event's dedupe key, this moves the key's
 -- `event_offset` past the event, which replace_messages respects. Returns whether it has found any. The arrays are parallel.
@@ -217,6 +209,107 @@ BEGIN
     END IF;
   END IF;
   RETURN p_identity IS NULL OR p_identity = "millrace"."database_identity"();
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/take_back_reached.sql
+-- A retry by hand takes positions of steps back, and other steps get them. So what park_run has noted must not lie beyond the last one,
+-- or new code would count as a replay (R10). The caller has inserted the messages of these runs in this transaction.
+CREATE OR REPLACE FUNCTION "millrace"."take_back_reached"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+BEGIN
+  UPDATE "millrace"."messages" m
+    SET headers = (m.headers::jsonb || jsonb_build_object('millrace-reached', (SELECT l.o_position::text FROM "millrace"."last_step"(m.id) l)))::json
+    WHERE m.id = ANY (p_ids) AND (m.headers ->> 'millrace-reached')::integer > (SELECT l.o_position FROM "millrace"."last_step"(m.id) l);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/reopen_runs.sql
+-- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
+-- started another step after it, because that step may have undone earlier ones. A run of bury_late also continues at the
+-- steps that were being retried. Fan-outs that the end of their run has stopped go on.
+--
+-- redrive_dead_letters has locked their failed callers, and inserted their messages in this transaction. This goes on downwards, and
+-- only waits for the called run of a step that has failed. That run doesn't wait for its caller when it ends.
+CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_late bigint[] := ARRAY(SELECT r.id FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.state || '' = 'cancelled');
+  v_run record;
+  v_step record;
+  v_child record;
+BEGIN
+  UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, cause_steps = NULL, key = NULL, data = NULL
+    WHERE r.id = ANY (p_ids);
+  DELETE FROM "millrace"."resumptions" o WHERE o.run_id = ANY (p_ids);
+  -- in the order of note_children, because children may be ending
+  PERFORM FROM "millrace"."fan_outs" f
+    WHERE f.id = ANY (ARRAY(SELECT o.id FROM "millrace"."fan_outs" o WHERE o.run_id = ANY (p_ids))) ORDER BY f.id FOR UPDATE;
+  -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
+  -- would read the whole index of dedupe keys.
+  PERFORM "millrace"."assign_shared_keys"(r.queue_id, ARRAY[r.dedupe_key], ARRAY[r.tenant])
+    FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> '';
+  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
+    SELECT r.queue_id, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant), r.id, clock_timestamp() + interval '24 hours', true
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+    ON CONFLICT DO NOTHING;
+  -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
+  FOR v_run IN
+    SELECT r.id, r.queue_id, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant) AS dedupe_key
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+  LOOP
+    PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
+      FOR UPDATE SKIP LOCKED;
+    CONTINUE WHEN NOT FOUND;
+    UPDATE "millrace"."dedupe_keys" k SET message_id = v_run.id
+      WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key
+        AND (k.until_done OR k.expires_at <= clock_timestamp()
+          OR k.unless_failed AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = k.message_id) IN ('failed', 'cancelled'))
+        AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = k.message_id) IS NULL;
+  END LOOP;
+  FOR v_step IN
+    SELECT s.* FROM (
+      SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
+        FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
+      WHERE s.state = 'failed' AND s.position > s.seen
+        OR s.run_id = ANY (v_late) AND s.state = 'pending' OR s.state = 'waiting' AND s.kind = 'callMany'
+  LOOP
+    UPDATE "millrace"."steps" s
+      SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
+          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END,
+          error = CASE WHEN s.kind NOT IN ('call', 'callMany') THEN s.error END
+      WHERE s.ctid = v_step.row;
+    -- a caller only waits now, maybe for long, and must not look as if it were failing
+    IF v_step.kind IN ('call', 'callMany') THEN
+      UPDATE "millrace"."messages" m SET last_error = NULL WHERE m.id = v_step.run_id AND m.last_error IS NOT NULL;
+    END IF;
+    IF v_step.kind = 'callMany' THEN
+      PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
+    END IF;
+    CONTINUE WHEN v_step.child_id IS NULL;
+    -- the called run continues too, unless somebody has already retried it
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;
+    CONTINUE WHEN "millrace"."lock_run"(v_step.child_id);
+    SELECT r.state, (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS job INTO v_child
+      FROM "millrace"."runs" r WHERE r.id = v_step.child_id;
+    IF v_child.state = 'succeeded' THEN
+      PERFORM "millrace"."answer_callers"(ARRAY[v_step.child_id]);
+    ELSIF "millrace"."redrive_dead_letters"(v_child.job, ARRAY[v_step.child_id], 1) = '{}' THEN
+      -- it was cancelled or removed, so the step starts a new one
+      DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
+    END IF;
+  END LOOP;
+  PERFORM "millrace"."take_back_reached"(p_ids);
 END
 $$;
 --> statement-breakpoint
@@ -1200,6 +1293,49 @@ BEGIN
     WHERE (t.stream_id, t.queue_id, t.cancels) = (p_trigger.stream_id, p_trigger.queue_id, false)
     RETURNING t.reserved_ids INTO v_reserved;
   RETURN v_reserved;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/retry_from_step.sql
+-- Retries a failed run, which forgets its steps_from p_name (R27). If that step itself hasn't succeeded, it continues as in any
+-- retry, so a called run keeps its work. Returns `retried`, `notFailed` or `noStep`. The caller ensures that it is a run of p_job.
+CREATE OR REPLACE FUNCTION "millrace"."retry_from_step"(p_job text, p_id bigint, p_name text) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_first record;
+  v_names text[];
+BEGIN
+  -- in the order of redrive_dead_letters
+  PERFORM "millrace"."lock_callers"(ARRAY(SELECT d.id FROM "millrace"."dead_letters" d WHERE d.id = p_id));
+  PERFORM FROM "millrace"."dead_letters" d WHERE d.id = p_id FOR UPDATE;
+  IF NOT FOUND THEN
+    RETURN 'notFailed';
+  END IF;
+  SELECT s.kind, s.state, s.position INTO v_first FROM "millrace"."steps_from"(p_id, p_name) f
+    CROSS JOIN LATERAL (SELECT * FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.name = p_name AND s.kind = f.o_kind OFFSET 0) s
+    WHERE f.o_is_first;
+  IF NOT FOUND THEN
+    RETURN 'noStep';
+  END IF;
+  v_names := ARRAY(SELECT f.o_name FROM "millrace"."steps_from"(p_id, p_name) f WHERE f.o_kind <> 'signal');
+  PERFORM "millrace"."forget_step"(p_id, f.o_name, f.o_kind) FROM "millrace"."steps_from"(p_id, p_name) f WHERE NOT f.o_is_first;
+  -- the moment at which the code has reached the first step: see `moment` in src/work/steps/execution.ts
+  PERFORM "millrace"."withdraw_output"(p_id, v_names, (count(*) + count(s.position) FILTER (WHERE s.name <> p_name))::integer)
+    FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.seen IS NOT NULL;
+  -- A process only checks the last of the steps that it has kept, by its time: see src/work/steps/kept-steps.ts.
+  UPDATE "millrace"."steps" s SET ended_at = s.ended_at + interval '1 microsecond' WHERE s.run_id = p_id AND s.position > v_first.position;
+  -- The first step is still there, so a failure that it has reacted to isn't repeated (R7).
+  PERFORM "millrace"."redrive_dead_letters"(p_job, ARRAY[p_id], 1);
+  IF v_first.state IN ('succeeded', 'timedOut') THEN
+    PERFORM "millrace"."forget_step"(p_id, p_name, v_first.kind);
+    PERFORM "millrace"."take_back_reached"(ARRAY[p_id]);
+  END IF;
+  RETURN 'retried';
 END
 $$;
 --> statement-breakpoint
