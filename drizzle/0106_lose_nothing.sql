@@ -1,4 +1,12 @@
 -- Compatible with processes that know 0097_older_grants.
+ALTER TABLE "millrace"."ancestry" ADD COLUMN "table_oid" bigint DEFAULT '"millrace"."ancestry"'::regclass::oid::bigint NOT NULL;
+--> statement-breakpoint
+ALTER TABLE "millrace"."job_triggers" ADD COLUMN "reserved_ids" jsonb;
+--> statement-breakpoint
+ALTER TABLE "millrace"."offsets" ADD COLUMN "seek_id" uuid;
+--> statement-breakpoint
+ALTER TABLE "millrace"."workers" ADD COLUMN "hash" text;
+--> statement-breakpoint
 -- From drizzle/functions/queues/keep_later_sends.sql
 -- Keeps events from replacing the runs that were sent after them (Q13). If such a run has an event's dedupe key, this moves the key's
 -- `event_offset` past the event, which replace_messages respects. Returns whether it has found any. The arrays are parallel.
