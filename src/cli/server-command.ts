@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { Option, type Command } from 'commander'
 import type { Client } from '../client/client.ts'
 import { connect } from './connection.ts'
 import type { Cli } from './io.ts'
@@ -12,6 +12,8 @@ export interface Call<Flags = object> {
   client: Client
   /** Options to pass to each call of the client. */
   options: { signal: AbortSignal }
+  /** The same with `--user`, for the call that a webhook's history records. See {@link userOption}. */
+  asUser: { signal: AbortSignal; user: string | undefined }
   flags: Flags
   style: Style
   /** Print the result as JSON, for a program. */
@@ -52,12 +54,20 @@ export function serverCommand(
 ): Command {
   const command = parent.command(usage).option('--json', 'print JSON; a list has one object per line')
   return command.action(async () => {
-    const { json = false, ...flags } = command.opts<{ json?: boolean }>()
-    await run(callOf(cli, json, flags as never), ...(command.processedArgs as never[]))
+    const { json = false, user, ...flags } = command.opts<{ json?: boolean; user?: string }>()
+    await run(callOf(cli, json, user, flags as never), ...(command.processedArgs as never[]))
   })
 }
 
-function callOf(cli: Cli, json: boolean, flags: never): Call<never> {
+/** `--user`, for the commands that a webhook's history records. */
+export function userOption(): Option {
+  return new Option(
+    '--user <name>',
+    "who asks for the change. Webhooks' histories show it, also to the customer (default: no name)",
+  )
+}
+
+function callOf(cli: Cli, json: boolean, user: string | undefined, flags: never): Call<never> {
   const { io } = cli
   const style = createStyle(io.stdout, io.env)
   const print = (value: object): void => io.stdout.write(`${printableJson(value)}\n`)
@@ -65,6 +75,7 @@ function callOf(cli: Cli, json: boolean, flags: never): Call<never> {
     cli,
     client: connect(io),
     options: { signal: io.signal },
+    asUser: { signal: io.signal, user },
     flags,
     style,
     json,

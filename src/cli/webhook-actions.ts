@@ -13,7 +13,7 @@ import type { Cli } from './io.ts'
 import { list, oneOf, wholeNumber } from './options.ts'
 import { printable, shortError } from './printable.ts'
 import { createProgress, type Progress } from './publish/progress.ts'
-import { cell, serverCommand, type Call } from './server-command.ts'
+import { cell, serverCommand, userOption, type Call } from './server-command.ts'
 import { counted } from '../base/errors/text.ts'
 import type { Style } from './style.ts'
 import { shortDuration } from '../runtime/node/describe-attempt.ts'
@@ -30,15 +30,17 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     run: (call: Call<never>, id: string, ...args: never[]) => unknown,
   ) => serverCommand(webhooks, cli, name, run).description(description).argument('<id>', "the webhook's id")
 
-  action(
+  const change: typeof action = (...given) => action(...given).addOption(userOption())
+
+  change(
     'pause',
     'Pause a webhook. Its events wait, as long as the stream keeps them.',
-    async ({ client, options, done }, id) => {
-      const webhook = await client.webhooks.pause(id, options)
+    async ({ client, asUser, done }, id) => {
+      const webhook = await client.webhooks.pause(id, asUser)
       done(webhook, `${id} is ${webhook.state}, at offset ${webhook.offset}`)
     },
   )
-  action('resume', 'Resume a paused or disabled webhook where it stopped.', resume).option(
+  change('resume', 'Resume a paused or disabled webhook where it stopped.', resume).option(
     '--skip-waiting',
     'skip the events that have waited; their retries become dead letters',
   )
@@ -48,7 +50,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     sendTest,
   ).option('--type <type>', 'send the example of this event type')
   action('challenge', 'Ask the endpoint to prove that it has the secret. Fails unless it does.', challenge)
-  action(
+  change(
     'rotate-secret',
     'Create a new signing secret, which is printed only once. The old one stays valid for a while.',
     rotate,
@@ -59,7 +61,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       'how long the old secret stays valid: 0 to 168 (default: 24)',
       wholeNumber(0, 168),
     )
-  action(
+  change(
     'seek',
     'Move a webhook in its stream, to replay or skip events. It sends every event after the new position, even if it was sent before.',
     seek,
@@ -71,8 +73,8 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     )
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
     .option('--dry-run', 'only count what it would send again, and estimate how long new events would wait')
-  action('stop-resend', 'Stop a resend. The webhook goes on where it was before the seek.', stopResend)
-  action(
+  change('stop-resend', 'Stop a resend. The webhook goes on where it was before the seek.', stopResend)
+  change(
     'recover',
     'Send retries, dead letters and the events behind them, in order, and turn a disabled webhook on.',
     recover,
@@ -132,7 +134,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
 async function resume(call: Call<{ skipWaiting?: true }>, id: string): Promise<void> {
   const { client, options, flags, style } = call
   const before = flags.skipWaiting && (await client.webhooks.get(id, { ...options, countTo: 1_000_000 }))
-  const webhook = await client.webhooks.resume(id, { ...options, ...flags })
+  const webhook = await client.webhooks.resume(id, { ...call.asUser, ...flags })
   const events =
     before && before.state !== 'active'
       ? `and has skipped ${unreadOf(before)}`
@@ -172,12 +174,12 @@ async function challenge({ client, options, json, done, style, cli }: Call, id: 
 
 type RotateFlags = { secret?: string; overlapHours?: number }
 
-async function rotate({ client, options, flags, done, style }: Call<RotateFlags>, id: string): Promise<void> {
+async function rotate({ client, options, asUser, flags, done, style }: Call<RotateFlags>, id: string): Promise<void> {
   const { secret, overlapHours } = flags
   const overlapMs = overlapHours === undefined ? undefined : overlapHours * hourMs
   // first, so that no error can come between the new secret and its only output
   const { format } = await client.webhooks.get(id, options)
-  const rotated = await client.webhooks.rotateSecret(id, { ...options, secret, overlapMs })
+  const rotated = await client.webhooks.rotateSecret(id, { ...asUser, secret, overlapMs })
   const overlap = isOwnFormat(format)
     ? `its format gets both in \`secrets\` until ${rotated.overlapUntil}, and only the new one in \`secret\``
     : `the old one also signs until ${rotated.overlapUntil}`
@@ -214,7 +216,7 @@ async function seek(
 ): Promise<void> {
   const { client, options, flags, style } = call
   if (flags.dryRun) return estimate(call, id, to)
-  const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, options)
+  const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, call.asUser)
   const webhook = await client.webhooks.get(id, { ...options, countTo: 1_000_000 })
   const waiting = flags.skipRetries ? 0 : webhook.retrying + webhook.blocked
   const left = `\n${style.yellow('!')} ${counted(waiting, 'earlier event')} will still be retried: add --skip-retries to prevent that`
@@ -236,9 +238,9 @@ async function estimate({ client, options, done }: Call, id: string, to: SeekTar
   done(found, `${id} would get ${capped ? 'at least ' : ''}${counted(count, 'event')} again${wait}`)
 }
 
-async function stopResend({ client, options, done, style }: Call, id: string): Promise<void> {
+async function stopResend({ client, options, asUser, done, style }: Call, id: string): Promise<void> {
   const { resend } = await client.webhooks.get(id, options)
-  const webhook = await client.webhooks.stopResend(id, options)
+  const webhook = await client.webhooks.stopResend(id, asUser)
   const line = resend === null ? `${id} has no resend to stop` : `stopped the resend of ${id}`
   done(webhook, `${line}${holdLines(webhook, style)}`)
 }
@@ -246,7 +248,7 @@ async function stopResend({ client, options, done, style }: Call, id: string): P
 async function recover(call: Call, id: string): Promise<void> {
   let resent = 0
   for (let hasMore = true; hasMore;) {
-    const step = await call.client.webhooks.recover(id, call.options)
+    const step = await call.client.webhooks.recover(id, call.asUser)
     resent += step.resent
     hasMore = step.hasMore
   }
@@ -401,7 +403,7 @@ async function history({ client, flags, list }: Call<{ limit: number }>, id: str
         fields.join(', ') || null,
         state,
         by.isCustomer ? `customer's ${by.kind}` : by.kind,
-        by.name,
+        by.keyName === undefined ? by.name : `${by.name}, with the key ${by.keyName}`,
         url?.from,
         url?.to,
       ].map(cell),

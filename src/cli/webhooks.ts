@@ -13,7 +13,7 @@ import {
 import { fieldsOf, kebab, withFields } from './field-options.ts'
 import type { Cli } from './io.ts'
 import { list } from './options.ts'
-import { cell, count, forTenants, serverCommand, type Call } from './server-command.ts'
+import { cell, count, forTenants, serverCommand, userOption, type Call } from './server-command.ts'
 import { usageError } from './usage-error.ts'
 import { addWebhookActions, holdLines, secretLines } from './webhook-actions.ts'
 
@@ -49,22 +49,24 @@ export function addWebhooks(program: Command, cli: Cli): void {
     .argument('<stream>', webhookChoices.stream.description)
     .argument('<url>', webhookSettings.url.description)
   withFields(create, creation)
+  create.addOption(userOption())
   const update = serverCommand(webhooks, cli, 'update', updateOne)
     .description('Change settings of a webhook. The others stay as they are.')
     .argument('<id>', "the webhook's id")
     .option('--reset <settings>', 'reset these settings to their defaults, such as types,rate-limit', list)
   withFields(update, changeable)
+  update.addOption(userOption())
   addWebhookActions(webhooks, cli)
   serverCommand(webhooks, cli, 'show', async ({ client, options, show }, id: string) =>
     show(await client.webhooks.get(id, options)),
   )
     .description('Show the settings, state and progress of a webhook.')
     .argument('<id>', "the webhook's id")
-  serverCommand(webhooks, cli, 'delete', async ({ client, options, done }, id: string) => {
-    await client.webhooks.delete(id, options)
+  serverCommand(webhooks, cli, 'delete', async ({ client, asUser, done }, id: string) => {
+    await client.webhooks.delete(id, asUser)
     done({ deleted: true }, `deleted ${id}`)
   })
-    .description('Delete a webhook. Undelivered events are not sent.')
+    .description('Delete a webhook. Undelivered events are not sent.').addOption(userOption())
     .argument('<id>', "the webhook's id")
 }
 
@@ -127,7 +129,7 @@ async function problemsById({
 
 async function createOne(call: Call<Record<string, unknown>>, stream: string, url: string): Promise<void> {
   const input: WebhookInput = { stream, url, ...fieldsOf(call.flags, creation) }
-  const created = await call.client.webhooks.create(input, call.options)
+  const created = await call.client.webhooks.create(input, call.asUser)
   const line = `created ${call.style.bold(created.id)}: ${created.stream} → ${cell(created.url)} ${forTenants(created, call.style)}`
   call.done(created, `${line}${secretLines(created, call.style)}${holdLines(created, call.style)}`)
 }
@@ -147,7 +149,7 @@ async function updateOne(
     ...fieldsOf(call.flags, changeable),
     ...Object.fromEntries(cleared.map(([name, schema]) => [name, hasNull(schema) ? schema.default : null])),
   }
-  call.show(await call.client.webhooks.update(id, change, call.options))
+  call.show(await call.client.webhooks.update(id, change, call.asUser))
 }
 
 function limitOf({ retrying, blocked, dead, deliveriesCapped }: Webhook): number {

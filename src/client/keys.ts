@@ -2,7 +2,7 @@ import type { ApiKey, CreatedKey, KeyChange, NewKey } from '../base/api/key.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import type { ChangeOptions, CreateOptions, PageOptions } from './types.ts'
 
 export type { ApiKey, CreatedKey, KeyChange, NewKey, Scope } from '../base/api/key.ts'
 
@@ -22,37 +22,34 @@ export interface KeysClient {
    *
    * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND, FORBIDDEN for scopes that your own key doesn't have
    */
-  update(id: string, change: KeyChange, options?: CallOptions): Promise<ApiKey>
+  update(id: string, change: KeyChange, options?: ChangeOptions): Promise<ApiKey>
   /**
    * Revokes a key. All servers reject it within 10 seconds.
    *
    * @throws NOT_FOUND
    */
-  revoke(id: string, options?: CallOptions): Promise<void>
+  revoke(id: string, options?: ChangeOptions): Promise<void>
 }
 
 const collection = '/v1/keys'
 
 export function createKeys(send: Send): KeysClient {
   return {
-    async create(input, options = {}) {
+    async create(input, options) {
       assertTenantOrAll(input)
-      const { signal, idempotencyKey } = options
-      return jsonOf(
-        await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
-      )
+      return jsonOf(await send({ ...options, method: 'POST', path: collection, body: bodyOf(input) }))
     },
     async list(options = {}) {
       assertTenantOrAll(options)
-      const { tenant, signal, ...range } = options
-      return jsonOf(await send({ path: collection, query: { ...range, tenant }, signal }))
+      const { signal, ...query } = options
+      return jsonOf(await send({ path: collection, query, signal }))
     },
     async update(id, change, options) {
       const path = `${collection}/${segment('key', id)}`
-      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal: options?.signal }))
+      return jsonOf(await send({ ...options, method: 'PATCH', path, body: bodyOf(change) }))
     },
     async revoke(id, options) {
-      await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal: options?.signal })
+      await send({ ...options, method: 'DELETE', path: `${collection}/${segment('key', id)}` })
     },
   }
 }

@@ -1,3 +1,4 @@
+import type { UserOption } from '../base/api/history.ts'
 import { isDots } from '../base/errors/text.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
 import { rethrowNextSignal } from '../base/errors/next-signal.ts'
@@ -9,11 +10,11 @@ import { parseUrl, pastedUrl } from '../base/errors/parse-url.ts'
 import { parseData } from '../base/json/parse-data.ts'
 
 /** A request to the server. */
-export interface ApiRequest {
+export interface ApiRequest extends UserOption {
   method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** Begins with `/`. Its parts are already encoded, see {@link segment}. */
   path: string
-  query?: Record<string, string | number | undefined>
+  query?: Record<string, string | number | boolean | undefined>
   body?: string
   /** Default `application/json`. */
   contentType?: string
@@ -44,7 +45,7 @@ export function createSend(options: ClientOptions): Send {
   // called directly, the global fetch would lose its `this` on workerd ("Illegal invocation")
   const fetch = options.fetch ?? ((input, init) => globalThis.fetch(input, init))
   return async (request) => {
-    const { method = 'GET', body, idempotencyKey } = request
+    const { method = 'GET', body, idempotencyKey, user } = request
     const timeoutMs = (options.timeoutMs ?? defaultTimeoutMs) + (request.waitMs ?? 0)
     const timeout = AbortSignal.timeout(timeoutMs)
     const init: RequestInit = {
@@ -59,7 +60,7 @@ export function createSend(options: ClientOptions): Send {
       signal: request.signal === undefined ? timeout : AbortSignal.any([request.signal, timeout]),
       ...(body === undefined ? {} : { body }),
     }
-    const query = queryText(request.query)
+    const query = queryText({ ...request.query, ...(user != null && { user: userText(user) }) })
     const answer = await exchange(fetch, `${base}${request.path}${query}`, init).catch((error: unknown) => {
       rethrowNextSignal(error)
       throw unanswered(error, { base, signal: request.signal, late: timeout.aborted ? timeoutMs : null })
@@ -151,7 +152,13 @@ function headerSafe(key: string): string {
   throw invalidInput('idempotencyKey', 'must be 1 to 256 printable ASCII characters')
 }
 
-function queryText(query: ApiRequest['query'] = {}): string {
+/** In a URL, anything else would become some other text, which the server would accept. */
+function userText(user: string): string {
+  if (typeof user === 'string' && user.isWellFormed()) return user
+  throw invalidInput('user', 'must be a well-formed string')
+}
+
+function queryText(query: NonNullable<ApiRequest['query']>): string {
   const given = Object.entries(query).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, String(value)]],
   )

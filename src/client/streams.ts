@@ -17,7 +17,7 @@ import { follow } from './follow.ts'
 import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type {
   AnyEvents,
-  CallOptions,
+  CallOptions, ChangeOptions,
   EventPage,
   FollowOptions,
   FoundEvents,
@@ -74,7 +74,7 @@ export interface StreamClient<Events extends object = AnyEvents> {
   /** Sets its retention. Absent fields stay as they are. Creates the stream if needed. */
   configure(retention: Partial<Retention>, options?: CallOptions): Promise<Retention>
   /** Allows AI agents to read the stream and subscribe to it, or ends that and all their subscriptions. */
-  openToAgents(open: boolean, options?: CallOptions): Promise<void>
+  openToAgents(open: boolean, options?: ChangeOptions): Promise<void>
   /** Deletes the events up to an offset. Returns how many. */
   trim(through: number, options?: CallOptions): Promise<number>
   /**
@@ -168,8 +168,8 @@ export function createStream<Events extends object>(send: Send, name: string): S
       const answer = await send({ method: 'PATCH', path, body: bodyOf({ retention }), signal })
       return jsonOf<{ retention: Retention }>(answer).retention
     },
-    async openToAgents(open, { signal } = {}) {
-      const request = { path: `${path}/agents`, signal }
+    async openToAgents(open, options) {
+      const request = { ...options, path: `${path}/agents` }
       await send(open ? { ...request, method: 'PUT' } : { ...request, method: 'DELETE', query: meantForAll })
     },
     async trim(through, options = {}) {

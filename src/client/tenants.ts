@@ -1,7 +1,7 @@
 import type { Erasure, Tenant, TenantInput, TenantPage } from '../base/api/tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions } from './types.ts'
+import type { CallOptions, ChangeOptions } from './types.ts'
 
 export type { Erasure, Tenant, TenantInput, TenantPage }
 
@@ -18,9 +18,9 @@ export interface TenantsClient {
    */
   put(tenant: string, input?: TenantInput, options?: CallOptions): Promise<Tenant>
   /** Stops all deliveries to a tenant. Its events wait, as long as their stream keeps them. Resolves once running workers have stopped. */
-  suspend(tenant: string, options?: CallOptions): Promise<Tenant>
+  suspend(tenant: string, options?: ChangeOptions): Promise<Tenant>
   /** Resumes deliveries where they stopped, in order. @throws NOT_FOUND */
-  resume(tenant: string, options?: CallOptions): Promise<Tenant>
+  resume(tenant: string, options?: ChangeOptions): Promise<Tenant>
   /**
    * Erases a tenant for good, with its events in all streams, its webhooks, its keys and everything stored about
    * them. If there is a lot, `done` is false after a few seconds: the server continues, and you can call this again
@@ -33,6 +33,10 @@ const collection = '/v1/tenants'
 
 export function createTenants(send: Send): TenantsClient {
   const item = (tenant: string): string => `${collection}/${segment('tenant', tenant)}`
+  const act =
+    (action: string): TenantsClient['suspend'] =>
+    async (tenant, options) =>
+      jsonOf(await send({ ...options, method: 'POST', path: `${item(tenant)}/${action}` }))
   return {
     async list({ signal, ...range } = {}) {
       return jsonOf(await send({ path: collection, query: range, signal }))
@@ -43,12 +47,8 @@ export function createTenants(send: Send): TenantsClient {
     async put(tenant, input = {}, { signal } = {}) {
       return jsonOf(await send({ method: 'PUT', path: item(tenant), body: bodyOf(input), signal }))
     },
-    async suspend(tenant, { signal } = {}) {
-      return jsonOf(await send({ method: 'POST', path: `${item(tenant)}/suspend`, signal }))
-    },
-    async resume(tenant, { signal } = {}) {
-      return jsonOf(await send({ method: 'POST', path: `${item(tenant)}/resume`, signal }))
-    },
+    suspend: act('suspend'),
+    resume: act('resume'),
     async erase(tenant, { signal } = {}) {
       return jsonOf(await send({ method: 'DELETE', path: item(tenant), signal }))
     },

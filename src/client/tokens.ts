@@ -9,21 +9,20 @@ export type { CreatedToken, NewPortalLink, NewToken, PortalLink }
 export async function createToken(
   send: Send,
   input: NewToken,
-  options: CreateOptions = {},
+  options?: CreateOptions,
 ): Promise<CreatedToken> {
   assertTenantOrAll(input)
-  const { signal, idempotencyKey } = options
   return jsonOf(
-    await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal, idempotencyKey }),
+    await send({ ...options, method: 'POST', path: '/v1/tokens', body: bodyOf(input) }),
   )
 }
 
 export async function createPortalLink(
   send: Send,
   input: NewPortalLink,
-  { signal, idempotencyKey }: CreateOptions = {},
+  options?: CreateOptions,
 ): Promise<PortalLink> {
   return jsonOf(
-    await send({ method: 'POST', path: '/v1/portal-links', body: bodyOf(input), signal, idempotencyKey }),
+    await send({ ...options, method: 'POST', path: '/v1/portal-links', body: bodyOf(input) }),
   )
 }

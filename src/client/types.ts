@@ -11,6 +11,7 @@ export type {
   WebhookInput,
   WebhookPage,
 } from '../base/api/webhook.ts'
+import type { UserOption } from '../base/api/history.ts'
 
 /** The event types of a stream, with the data of each: `{ 'order.created': { id: string } }`. */
 export type AnyEvents = Record<string, unknown>
@@ -31,6 +32,9 @@ export interface ClientOptions {
 export interface CallOptions {
   signal?: AbortSignal | undefined
 }
+
+/** Options of calls that a webhook's history records. */
+export type ChangeOptions = CallOptions & UserOption
 
 /** Options of calls that create something. */
 export interface CreateOptions extends CallOptions {

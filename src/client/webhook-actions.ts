@@ -19,7 +19,7 @@ import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, CreateOptions, Webhook } from './types.ts'
+import type { CallOptions, ChangeOptions, CreateOptions, Webhook } from './types.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -58,9 +58,9 @@ export interface AttemptListOptions extends RangeOptions<string> {
 /** Actions on a webhook. Each one throws NOT_FOUND if there is no webhook with the id. */
 export interface WebhookActions {
   /** Pauses deliveries. Events wait, as long as the stream keeps them. Resolves when the worker that was delivering has stopped. */
-  pause(id: string, options?: CallOptions): Promise<Webhook>
+  pause(id: string, options?: ChangeOptions): Promise<Webhook>
   /** Resumes a paused or disabled webhook where it stopped, or with `skipWaiting` at the next new event. */
-  resume(id: string, options?: CallOptions & ResumeOption): Promise<Webhook>
+  resume(id: string, options?: ChangeOptions & ResumeOption): Promise<Webhook>
   /**
    * Sends a signed test event now: `millrace.test`, or the example of `type`, which looks like a real event.
    *
@@ -87,31 +87,31 @@ export interface WebhookActions {
    */
   rotateSecret(
     id: string,
-    options?: CreateOptions & { secret?: string | undefined; overlapMs?: number | undefined },
+    options?: CreateOptions & ChangeOptions & { secret?: string | undefined; overlapMs?: number | undefined },
   ): Promise<RotatedSecret>
   /**
    * Counts what this seek would send again, and estimates how long new events would wait behind it. Changes nothing.
    *
    * @throws INVALID_INPUT, OFFSET_AHEAD
    */
-  seek(id: string, place: SeekTarget & DryRunOption, options?: CallOptions): Promise<ResendEstimate>
+  seek(id: string, place: SeekTarget & DryRunOption, options?: ChangeOptions): Promise<ResendEstimate>
   /**
    * Moves the webhook to an offset, or to the first event published at or after a time. Returns the offset. Afterwards,
    * `retrying` and `blocked` of `get` count the earlier events that still wait.
    *
    * @throws INVALID_INPUT, OFFSET_AHEAD
    */
-  seek(id: string, place: SeekTarget, options?: CallOptions): Promise<number>
+  seek(id: string, place: SeekTarget, options?: ChangeOptions): Promise<number>
   /**
    * Stops a resend: the webhook goes on where it was before the `seek` back. The retries, dead letters and skipped events
    * that the resend hasn't reached are again what they were. Without a resend, nothing changes. Returns the webhook.
    */
-  stopResend(id: string, options?: CallOptions): Promise<Webhook>
+  stopResend(id: string, options?: ChangeOptions): Promise<Webhook>
   /**
    * Sends retries, dead letters and the events behind them, a key's events oldest first, and turns a disabled webhook on. A
    * waiting retry that fails again loses no attempt. While `hasMore` is true, call it again at once.
    */
-  recover(id: string, options?: CallOptions): Promise<Recovered>
+  recover(id: string, options?: ChangeOptions): Promise<Recovered>
   /**
    * Sends dead letters again, with a new set of attempts: all, or those of a period, 5,000 in each request. Returns
    * how many.
@@ -172,13 +172,12 @@ export interface WebhookActions {
 const longestAttemptMs = 30_000
 
 export function createWebhookActions(send: Send, item: (id: string) => string): WebhookActions {
-  const post = async (id: string, action: string, options: CreateOptions = {}, body: object = {}) => {
+  const post = async (id: string, action: string, options?: CreateOptions & ChangeOptions, body: object = {}) => {
     return send({
+      ...options,
       method: 'POST',
       path: `${item(id)}/${action}`,
       body: bodyOf(body),
-      signal: options.signal,
-      idempotencyKey: options.idempotencyKey,
       ...(action === 'test' || action === 'challenge' ? { waitMs: longestAttemptMs } : {}),
     })
   }
@@ -196,13 +195,13 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     test: async (id, options) => jsonOf(await post(id, 'test', options, { type: options?.type })),
     sign: async (id, subject, options) => jsonOf(await post(id, 'sign', options, subject)),
     challenge: async (id, options) => jsonOf(await post(id, 'challenge', options)),
-    async rotateSecret(id, { signal, idempotencyKey, ...rotation } = {}) {
-      return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))
+    async rotateSecret(id, { secret, overlapMs, ...options } = {}) {
+      return jsonOf(await post(id, 'rotate-secret', options, { secret, overlapMs }))
     },
     async seek<Result>(
       id: string,
       place: SeekTarget & Partial<DryRunOption>,
-      options?: CallOptions,
+      options?: ChangeOptions,
     ): Promise<Result> {
       const { dryRun } = place
       const body = 'time' in place ? { ...place, time: place.time.toISOString() } : place

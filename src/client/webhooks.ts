@@ -6,6 +6,7 @@ import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type {
   CallOptions,
+  ChangeOptions,
   CreateOptions,
   CreatedWebhook,
   Webhook,
@@ -22,7 +23,7 @@ export interface WebhooksClient extends WebhookActions {
    *
    * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN, OFFSET_AHEAD
    */
-  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: CreateOptions): Promise<CreatedWebhook>
+  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: CreateOptions & ChangeOptions): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, 1 MiB in all. Returns a result for each, in order: an
    * endpoint that fails doesn't stop the others. A repeat creates nothing twice, and changes nothing.
@@ -30,7 +31,7 @@ export interface WebhooksClient extends WebhookActions {
   import(
     stream: string,
     endpoints: readonly ImportedEndpoint[],
-    options?: CallOptions & ImportOptions,
+    options?: ChangeOptions & ImportOptions,
   ): Promise<ImportResult[]>
   /** Lists them by id, one page at a time. */
   list(options?: WebhookListOptions): Promise<WebhookPage>
@@ -41,9 +42,9 @@ export interface WebhooksClient extends WebhookActions {
    *
    * @throws NOT_FOUND, INVALID_INPUT, TARGET_FORBIDDEN
    */
-  update(id: string, change: WebhookChange, options?: CallOptions): Promise<Webhook>
+  update(id: string, change: WebhookChange, options?: ChangeOptions): Promise<Webhook>
   /** @throws NOT_FOUND */
-  delete(id: string, options?: CallOptions): Promise<void>
+  delete(id: string, options?: ChangeOptions): Promise<void>
 }
 
 const collection = '/v1/webhooks'
@@ -52,45 +53,28 @@ export function createWebhooks(send: Send): WebhooksClient {
   const item = (id: string): string => `${collection}/${segment('webhook', id)}`
   return {
     ...createWebhookActions(send, item),
-    async create(input, options = {}) {
+    async create(input, options) {
       assertTenantOrAll(input)
-      const { signal, idempotencyKey } = options
-      return jsonOf(
-        await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
-      )
+      return jsonOf(await send({ ...options, method: 'POST', path: collection, body: bodyOf(input) }))
     },
-    async import(stream, endpoints, options = {}) {
-      const { dryRun, signal } = options
+    async import(stream, endpoints, { dryRun, ...options } = {}) {
       const body = bodyOf({ stream, endpoints, dryRun })
-      const answer = await send({ method: 'POST', path: `${collection}/import`, body, signal })
+      const answer = await send({ ...options, method: 'POST', path: `${collection}/import`, body })
       return jsonOf<{ results: ImportResult[] }>(answer).results
     },
     async list(options = {}) {
       assertTenantOrAll(options)
-      const { stream, tenant, agents, failing, problem, signal, ...range } = options
-      return jsonOf(
-        await send({
-          path: collection,
-          query: {
-            ...range,
-            stream,
-            tenant,
-            agents: agents?.toString(),
-            failing: failing?.toString(),
-            problem,
-          },
-          signal,
-        }),
-      )
+      const { signal, ...query } = options
+      return jsonOf(await send({ path: collection, query, signal }))
     },
     async get(id, { countTo, signal } = {}) {
       return jsonOf(await send({ path: item(id), query: { countTo }, signal }))
     },
-    async update(id, change, { signal } = {}) {
-      return jsonOf(await send({ method: 'PATCH', path: item(id), body: bodyOf(change), signal }))
+    async update(id, change, options) {
+      return jsonOf(await send({ ...options, method: 'PATCH', path: item(id), body: bodyOf(change) }))
     },
-    async delete(id, { signal } = {}) {
-      await send({ method: 'DELETE', path: item(id), signal })
+    async delete(id, options) {
+      await send({ ...options, method: 'DELETE', path: item(id) })
     },
   }
 }

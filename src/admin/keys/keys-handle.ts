@@ -7,6 +7,7 @@ import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
 import { revokeKey } from './revoke-key.ts'
 import { updateKey } from './update-key.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
+import type { UserOption } from '../../base/api/history.ts'
 
 /** The API keys of a database, for its HTTP API. */
 export interface Keys {
@@ -20,9 +21,9 @@ export interface Keys {
    *
    * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
    */
-  update(id: string, change: KeyChange, options?: TxOption): Promise<ApiKey>
+  update(id: string, change: KeyChange, options?: TxOption & UserOption): Promise<ApiKey>
   /** Revokes a key, and returns whether it existed. All servers reject it within 10 seconds. */
-  revoke(id: string, options?: TxOption): Promise<boolean>
+  revoke(id: string, options?: TxOption & UserOption): Promise<boolean>
 }
 
 export const keyCalls: Calls<Keys> = {
@@ -44,7 +45,7 @@ export function createKeys(db: Db): Keys {
       const { limit = 100 } = range
       return listKeys(db, { ...range, limit })
     },
-    update: (id, change, options) => updateKey(db, id, change, byLibrary(options)),
-    revoke: (id, options) => revokeKey(db, id, byLibrary(options)),
+    update: async (id, change, options) => updateKey(db, id, change, byLibrary(options)),
+    revoke: async (id, options) => revokeKey(db, id, byLibrary(options)),
   }
 }

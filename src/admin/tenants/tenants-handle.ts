@@ -6,6 +6,7 @@ import { putTenant, resumeTenant, suspendTenant } from './change-tenant.ts'
 import { eraseTenant, type EraseOptions } from './erase-tenant.ts'
 import { getTenant, listTenants, type TenantListRange } from './read-tenants.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
+import type { UserOption } from '../../base/api/history.ts'
 
 /**
  * The tenants: your customers, by your own ids. You don't have to create them first.
@@ -50,7 +51,7 @@ export interface Tenants {
    * @example
    * await app.store.tenants.suspend('acme')
    */
-  suspend(tenant: string, options?: TxOption): Promise<Tenant>
+  suspend(tenant: string, options?: TxOption & UserOption): Promise<Tenant>
   /**
    * Resumes a tenant's deliveries where they stopped, in order, and returns the tenant.
    *
@@ -58,7 +59,7 @@ export interface Tenants {
    * await app.store.tenants.resume('acme')
    * @throws NOT_FOUND
    */
-  resume(tenant: string, options?: TxOption): Promise<Tenant>
+  resume(tenant: string, options?: TxOption & UserOption): Promise<Tenant>
   /**
    * Deletes a tenant for good, with its events, webhooks, runs and API keys. Returns `{ done, events, webhooks }`.
    * Don't call it in a transaction, because it commits in small steps.
@@ -85,9 +86,9 @@ export function createTenants(db: Db, clock: Clock): Tenants {
     list: (range) => listTenants(db, range),
     get: (tenant, options) => getTenant(db, tenant, options),
     put: (tenant, input, options) => putTenant(db, tenant, input, options),
-    suspend: (tenant, options = {}) =>
-      suspendTenant(db, tenant, byLibrary(options.tx === undefined ? { clock } : options)),
-    resume: (tenant, options) => resumeTenant(db, tenant, byLibrary(options)),
+    suspend: async (tenant, options = {}) =>
+      suspendTenant(db, tenant, byLibrary(options.tx === undefined ? { ...options, clock } : options)),
+    resume: async (tenant, options) => resumeTenant(db, tenant, byLibrary(options)),
     erase: (tenant, options) => eraseTenant(db, tenant, { ...options, clock }),
   }
 }

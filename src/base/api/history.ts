@@ -20,12 +20,23 @@ export interface Actor {
   /** An API key or its session in the console, a portal link, your own login, or a call in your code. */
   kind: (typeof kinds)[number]
   /**
-   * A key's name, `root` for the root key, a portal link's `user`, or `user:…` for an agent's user. Null if it has none, or if
-   * you may not see it.
+   * The `user` of the call or of the portal link. Otherwise a key's name, `root` for the root key, or `user:…` for an agent's
+   * user. Null if it has none, or if you may not see it.
    */
   name: string | null
+  /** The name of the API key, if its request has named a `user`. Customers don't see it. */
+  keyName?: string
   /** Its access was limited to the webhook's tenant. */
   isCustomer: boolean
+}
+
+/** The option of the calls that a webhook's history records. */
+export interface UserOption {
+  /**
+   * Who asks for the change, such as `Kim (u_42)`: up to 128 characters. The history shows it as `by.name`, also to the
+   * customer. A customer's key or portal link can't set it. Default: no name.
+   */
+  user?: string | null | undefined
 }
 
 /** A change of a webhook. */
@@ -55,11 +66,11 @@ export interface HistoryRange {
   cursor?: number | undefined
 }
 
-const actor = { kind: oneOf(...kinds), name: orNull(text), isCustomer: boolean } satisfies Fields<Actor>
+const actor = { kind: oneOf(...kinds), name: orNull(text), isCustomer: boolean } satisfies Fields<Omit<Actor, 'keyName'>>
 const entry = {
   type: oneOf(...types),
   fields: list(text),
-  by: object(actor),
+  by: object({ ...actor, 'keyName?': text }),
   state: orNull(oneOf(...states)),
   at: time,
   next: orNull(integer),

@@ -32,6 +32,11 @@ export function assertTenant(tenant: unknown, field = 'tenant'): void {
   if (isDots(tenant as string)) throw invalidInput(field, 'must not be "." or ".."')
 }
 
+/** The rule for the name that a webhook's history shows beside a change. @throws INVALID_INPUT */
+export function assertUser(user: unknown): void {
+  assertLabel(user, 'user', 128)
+}
+
 /**
  * The rule for names of environments, which are compared, printed and passed as flags: 1 to 64 letters, digits,
  * `.`, `_` and `-`, not beginning with `-`.

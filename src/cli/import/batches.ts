@@ -55,12 +55,12 @@ export function createBatcher(
 }
 
 async function send(
-  { client, options, flags }: Call<{ dryRun?: boolean }>,
+  { client, asUser, flags }: Call<{ dryRun?: boolean }>,
   stream: string,
   endpoints: ImportedEndpoint[],
 ): Promise<ImportResult[]> {
   const request = (): Promise<ImportResult[]> =>
-    client.webhooks.import(stream, endpoints, { ...options, dryRun: flags.dryRun })
+    client.webhooks.import(stream, endpoints, { ...asUser, dryRun: flags.dryRun })
   try {
     // an idle connection may have expired while the file was read, and a repeat creates nothing twice
     return await request().catch((error: unknown) => {

@@ -5,7 +5,7 @@ import { openSource, sniffJson } from '../files/source.ts'
 import type { Cli } from '../io.ts'
 import { list } from '../options.ts'
 import { createProgress } from '../publish/progress.ts'
-import { serverCommand, type Call } from '../server-command.ts'
+import { serverCommand, userOption, type Call } from '../server-command.ts'
 import { counted } from '../../base/errors/text.ts'
 import { inParts } from './batches.ts'
 import { createImporter, type ImportFlags } from './importer.ts'
@@ -45,7 +45,7 @@ export function addImport(program: Command, cli: Cli): void {
     .summary('create webhooks from your own table, Svix or Outpost')
     .description('Creates webhooks from your own table of endpoints, or from those of Svix or Outpost.')
     .option('--dry-run', 'create nothing, and print what would be created')
-    .option('--paused', 'create all of them paused')
+    .option('--paused', 'create all of them paused').addOption(userOption())
     .option('--allow-no-tenant', 'accept lines without a tenant: they receive the events of all tenants')
     .option('--table', 'the JSON file has the rows of your own table')
     .option('--format <name>', "the format of a table's rows that have none (default: standard)")

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { Cli } from '../io.ts'
-import { cell, serverCommand } from '../server-command.ts'
+import { cell, serverCommand, userOption } from '../server-command.ts'
 import { nameWarning } from './name-warning.ts'
 
 const notes = `
@@ -24,14 +24,14 @@ export function addAgents(program: Command, cli: Cli): void {
     await client.stream(stream).openToAgents(true, options)
     done({ stream, agents: true }, `agents may read ${cell(stream)} and subscribe to it`)
   }).description('Let agents read a stream and subscribe to it.')
-  serverCommand(agents, cli, 'close <stream>', async ({ client, options, done }, stream: string) => {
+  serverCommand(agents, cli, 'close <stream>', async ({ client, options, asUser, done }, stream: string) => {
     const check = await nameWarning(client.stream(stream).info(options))
-    await client.stream(stream).openToAgents(false, options)
+    await client.stream(stream).openToAgents(false, asUser)
     done(
       { stream, agents: false, ...check },
       `${cell(stream)} is closed to agents, and their subscriptions have ended`,
     )
-  }).description('Close a stream to agents, which ends their subscriptions.')
+  }).description('Close a stream to agents, which ends their subscriptions.').addOption(userOption())
   serverCommand(agents, cli, 'list', ({ client, list }) =>
     list({
       page: (range) => client.webhooks.list({ ...range, agents: true }),

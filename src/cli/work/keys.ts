@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { ApiKey, KeyChange, NewKey } from '../../base/api/key.ts'
 import type { Cli } from '../io.ts'
 import { list } from '../options.ts'
-import { cell, forTenants, serverCommand, type Call } from '../server-command.ts'
+import { cell, forTenants, serverCommand, userOption, type Call } from '../server-command.ts'
 
 const notes = `
 Scopes are independent: manage does not include read, work or publish.
@@ -56,12 +56,12 @@ export function addKeys(program: Command, cli: Cli): void {
       "replace the streams or the prefix of a tenant's key (default: unchanged)",
       list,
     )
-    .option('--scopes <scopes>', 'replace its scopes (default: unchanged)', list)
-  serverCommand(keys, cli, 'revoke', async ({ client, options, done }, id: string) => {
-    await client.keys.revoke(id, options)
+    .option('--scopes <scopes>', 'replace its scopes (default: unchanged)', list).addOption(userOption())
+  serverCommand(keys, cli, 'revoke', async ({ client, asUser, done }, id: string) => {
+    await client.keys.revoke(id, asUser)
     done({ id, revoked: true }, `revoked ${id}`)
   })
-    .description('Revoke a key. All servers reject it within 10 seconds.')
+    .description('Revoke a key. All servers reject it within 10 seconds.').addOption(userOption())
     .argument('<id>', "the API key's id")
 }
 
@@ -74,8 +74,8 @@ async function create(
   done(key, `created ${style.bold(key.id)} (${key.scopes.join(', ')}) ${forTenants(key, style)}\n${secret}`)
 }
 
-async function update({ client, options, flags, done, style }: Call<KeyChange>, id: string): Promise<void> {
-  const key = await client.keys.update(id, flags, options)
+async function update({ client, asUser, flags, done, style }: Call<KeyChange>, id: string): Promise<void> {
+  const key = await client.keys.update(id, flags, asUser)
   const streams = key.streams === null ? '' : `, on ${streamsText(key)}`
   done(key, `updated ${style.bold(key.id)} (${key.scopes.join(', ')}) ${forTenants(key, style)}${streams}`)
 }

@@ -4,7 +4,7 @@ import type { Erasure } from '../../client/tenants.ts'
 import { confirm } from '../confirm.ts'
 import type { Cli } from '../io.ts'
 import { numberOrNone } from '../options.ts'
-import { cell, count, serverCommand, type Call } from '../server-command.ts'
+import { cell, count, serverCommand, userOption, type Call } from '../server-command.ts'
 import type { Style } from '../style.ts'
 import { counted } from '../../base/errors/text.ts'
 
@@ -53,14 +53,14 @@ export function addTenants(program: Command, cli: Cli): void {
       "its portal links and keys can't create more webhooks than this, or none for 500 on each stream (default: unchanged)",
       numberOrNone(0, highestMaxWebhooks),
     )
-  serverCommand(tenants, cli, 'suspend <tenant>', async ({ client, options, done }, tenant: string) => {
-    const suspended = await client.tenants.suspend(tenant, options)
+  serverCommand(tenants, cli, 'suspend <tenant>', async ({ client, asUser, done }, tenant: string) => {
+    const suspended = await client.tenants.suspend(tenant, asUser)
     // any name is accepted, so this is how a typo shows
     done(suspended, `suspended ${cell(tenant)}${suspended.webhooks === 0 ? ', which has no webhooks' : ''}`)
-  }).description('Stop all deliveries to a tenant. Its events wait, as long as their stream keeps them.')
-  serverCommand(tenants, cli, 'resume <tenant>', async ({ client, options, done }, tenant: string) =>
-    done(await client.tenants.resume(tenant, options), `resumed ${cell(tenant)}`),
-  ).description('Resume deliveries where they stopped.')
+  }).description('Stop all deliveries to a tenant. Its events wait, as long as their stream keeps them.').addOption(userOption())
+  serverCommand(tenants, cli, 'resume <tenant>', async ({ client, asUser, done }, tenant: string) =>
+    done(await client.tenants.resume(tenant, asUser), `resumed ${cell(tenant)}`),
+  ).description('Resume deliveries where they stopped.').addOption(userOption())
   serverCommand(tenants, cli, 'erase <tenant>', erase)
     .description('Delete a tenant for good, with its events, webhooks and keys.')
     .option('--yes', "don't ask for confirmation")

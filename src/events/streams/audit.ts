@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { Actor, HistoryEntry } from '../../base/api/history.ts'
+import type { Actor, HistoryEntry, UserOption } from '../../base/api/history.ts'
+import { assertUser } from '../../base/names/labels.ts'
 import { textArray } from '../../postgres/db/array-literal.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
@@ -12,9 +13,11 @@ export interface ByOption {
   by?: Actor | undefined
 }
 
-/** The options of a call from users' code. */
-export function byLibrary<Options extends object>(options?: Options): Options & ByOption {
-  return { ...options!, by: { kind: 'library', name: null, isCustomer: false } }
+/** The options of a call from users' code. @throws INVALID_INPUT */
+export function byLibrary<Options extends object>(options?: Options & UserOption): Options & ByOption {
+  const { user = null, ...others } = options ?? {}
+  if (user !== null) assertUser(user)
+  return { ...(others as Options), by: { kind: 'library', name: user, isCustomer: false } }
 }
 
 /**

@@ -36,6 +36,7 @@ import {
 import type { OwnSaves } from './track-offset.ts'
 import { trimStream } from './trim-stream.ts'
 import { assertEvent, isParsed } from './validate-event.ts'
+import type { UserOption } from '../../base/api/history.ts'
 import { byLibrary } from './audit.ts'
 
 /** Event types of a stream and the data of each: `{ 'order.created': { total: number } }`. */
@@ -192,7 +193,7 @@ export interface StreamHandle<Events extends EventMap> {
    * @example
    * await orders.openToAgents(true)
    */
-  openToAgents(open: boolean, options?: TxOption): Promise<void>
+  openToAgents(open: boolean, options?: TxOption & UserOption): Promise<void>
 }
 
 /** What a stream handle needs. */
@@ -283,7 +284,7 @@ export function createStreamHandle<Events extends EventMap>(
     erase: parts.erase,
     info: (options) => streamInfo(db, name, options),
     configure: async (change, options) => (await configureStream(db, name, change, options, log)).retention,
-    openToAgents: (open, options) => openToAgents(db, name, open, byLibrary(options)),
+    openToAgents: async (open, options) => openToAgents(db, name, open, byLibrary(options)),
   }
 }
 

@@ -18,7 +18,7 @@ import { assertNoTenants } from '../../events/streams/has-tenants.ts'
 import type { TokenClaims } from '../../admin/keys/api-key.ts'
 import { tenantKeyOf } from '../../admin/keys/tenant-key.ts'
 import type { Clock } from '../../base/ports/ports.ts'
-import { assertLabel, assertTenant } from '../../base/names/labels.ts'
+import { assertTenant, assertUser } from '../../base/names/labels.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { tenantOfRun } from '../../work/steps/run-address.ts'
 import { formatFinder } from '../../webhooks/registry/known-format.ts'
@@ -97,7 +97,7 @@ export async function issuePortalLink(
 ): Promise<PortalLink> {
   if (portal.theme?.logo) portal.theme = { ...portal.theme, logo: pastedUrl(portal.theme.logo) }
   assertTheme(portal)
-  if (typeof portal.user === 'string') assertLabel(portal.user, 'user', 128)
+  if (typeof portal.user === 'string') assertUser(portal.user)
   if (portal.types) assertLinkTypes(portal.types)
   if (typeof portal.returnUrl === 'string') portal.returnUrl = readReturnUrl(portal.returnUrl)
   const granted = await grantFormats(portal, stream, formatFinder(issuer.db, issuer.formats))

@@ -32,7 +32,7 @@ import {
 import { callTool } from './tools/call-tool.ts'
 import { listTools } from './tools/list-tools.ts'
 import type { OpenContext } from '../http/route-context.ts'
-import { actorOf } from '../http/actor.ts'
+import { actorWithUser } from '../http/actor.ts'
 
 /** Registers routes in an app, through its option `mcpRoutes`. */
 export type McpRoutes = NonNullable<AppOptions['mcpRoutes']>
@@ -80,7 +80,7 @@ function setOpen({ db, ports }: AppOptions, open: boolean): Handler<'PUT /v1/str
         { stream },
         'Closing a stream to agents, but there is no such stream yet. Check the name',
       )
-    await openToAgents(db, stream, open, { by: actorOf(c) })
+    await openToAgents(db, stream, open, { by: actorWithUser(c) })
     return c.body(null, 204)
   }
 }

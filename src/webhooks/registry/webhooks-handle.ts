@@ -46,7 +46,7 @@ import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
-import type { HistoryEntry, HistoryRange } from '../../base/api/history.ts'
+import type { HistoryEntry, HistoryRange, UserOption } from '../../base/api/history.ts'
 import { type SureTenant, assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { getWebhookHistory } from './log/get-history.ts'
 
@@ -96,7 +96,7 @@ export interface Webhooks {
    *   types: ['order.*'],
    * })
    */
-  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: TxOption): Promise<CreatedWebhook>
+  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: TxOption & UserOption): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, with one statement. Returns an object for each
    * endpoint, in order, whose `result` is `created`, `exists`, `failed`, or `new` in a dry run. An endpoint that fails
@@ -120,7 +120,7 @@ export interface Webhooks {
   import(
     stream: string,
     endpoints: readonly ImportedEndpoint[],
-    options?: TxOption & ImportOptions,
+    options?: TxOption & UserOption & ImportOptions,
   ): Promise<ImportResult[]>
   /**
    * Returns a page of webhooks, sorted by id, as `{ webhooks, next }`. `next` is null on the last page.
@@ -148,7 +148,7 @@ export interface Webhooks {
    * // at most 10 requests per second, and events of all types
    * await webhooks.update(id, { rateLimit: 10, types: null })
    */
-  update(id: string, change: WebhookChange, options?: TxOption): Promise<Webhook>
+  update(id: string, change: WebhookChange, options?: TxOption & UserOption): Promise<Webhook>
   /**
    * Deletes a webhook with its secrets, retries, dead letters and log of attempts. The events stay in their stream. A
    * request that is under way can still arrive.
@@ -156,21 +156,21 @@ export interface Webhooks {
    * @example
    * await webhooks.delete(id)
    */
-  delete(id: string, options?: TxOption): Promise<void>
+  delete(id: string, options?: TxOption & UserOption): Promise<void>
   /**
    * Pauses deliveries, and returns the webhook. Its events wait, as long as the stream keeps them.
    *
    * @example
    * await webhooks.pause(id)
    */
-  pause(id: string, options?: TxOption): Promise<Webhook>
+  pause(id: string, options?: TxOption & UserOption): Promise<Webhook>
   /**
    * Resumes a paused or disabled webhook where it stopped, and returns it.
    *
    * @example
    * await webhooks.resume(id)
    */
-  resume(id: string, options?: TxOption & ResumeOption): Promise<Webhook>
+  resume(id: string, options?: TxOption & UserOption & ResumeOption): Promise<Webhook>
   /**
    * Sends a signed test event now. Returns `delivered` and `durationMs`, with the response's `status` and its body as
    * `answer`, or with an `error`.
@@ -204,9 +204,9 @@ export interface Webhooks {
    * @example
    * const rotated = await webhooks.rotateSecret(id, { overlapMs: hours(48) })
    */
-  rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
+  rotateSecret(id: string, rotation?: Rotation & TxOption & UserOption): Promise<RotatedSecret>
   /** Changes nothing, and returns what the seek would send again. */
-  seek(id: string, target: SeekTarget & DryRunOption, options?: TxOption): Promise<ResendEstimate>
+  seek(id: string, target: SeekTarget & DryRunOption, options?: TxOption & UserOption): Promise<ResendEstimate>
   /**
    * Moves the webhook back to replay events, or forward to skip them. Returns its new offset.
    *
@@ -223,7 +223,7 @@ export interface Webhooks {
    * const { count, waitMs } = await webhooks.seek(id, { time, dryRun: true })
    * await webhooks.seek(id, { time })
    */
-  seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
+  seek(id: string, target: SeekTarget, options?: TxOption & UserOption): Promise<number>
   /**
    * Stops a resend, and returns the webhook. It goes on where it was before the `seek` back, and loses no event that would
    * have arrived without the resend. If none is running, nothing changes.
@@ -234,7 +234,7 @@ export interface Webhooks {
    * @example
    * await webhooks.stopResend(id)
    */
-  stopResend(id: string, options?: TxOption): Promise<Webhook>
+  stopResend(id: string, options?: TxOption & UserOption): Promise<Webhook>
   /**
    * Sends retries, dead letters and the events behind them, and turns a disabled webhook on. A key's events
    * go out oldest first. Returns `{ resent, hasMore }`, where `resent` counts the events that it has queued.
@@ -247,7 +247,7 @@ export interface Webhooks {
    * @example
    * const { resent, hasMore } = await webhooks.recover(id)
    */
-  recover(id: string, options?: TxOption): Promise<Recovered>
+  recover(id: string, options?: TxOption & UserOption): Promise<Recovered>
   /**
    * Replays dead letters, each with a new set of attempts. Returns how many it has queued.
    *
@@ -386,7 +386,10 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
   const { targets: policy = {}, sender, formats } = options
   const sealerOf = createSealers(options)
   // in a transaction, no worker can know about the change yet, so there is nothing to wait for
-  const waiting = (given: TxOption = {}) => (given.tx === undefined ? { clock: ports.clock } : given)
+  const waiting = <Given extends TxOption>(given?: Given) => ({
+    ...given,
+    ...(given?.tx === undefined && { clock: ports.clock }),
+  })
   async function probeParts({ signal = new AbortController().signal } = {}): Promise<
     ProbeParts & { sealer: Sealer | null }
   > {
@@ -415,7 +418,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         db,
         request,
         { sealer: await sealerOf(), policy, formats },
-        byLibrary({ tx: given.tx, shown: withHint }),
+        byLibrary({ tx: given.tx, user: given.user, shown: withHint }),
       )
     },
     async list(range) {
@@ -428,24 +431,24 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         explainTarget,
       )
     },
-    delete: (id, given) => deleteWebhook(db, id, byLibrary(waiting(given))),
-    pause: (id, given) => pauseWebhook(db, id, byLibrary(waiting(given))),
-    resume(id, given) {
+    delete: async (id, given) => deleteWebhook(db, id, byLibrary(waiting(given))),
+    pause: async (id, given) => pauseWebhook(db, id, byLibrary(waiting(given))),
+    async resume(id, given) {
       return resumeWebhook(db, id, byLibrary(given), ports.log)
     },
     test: async (id, given) => testWebhook(db, id, await probeParts(given), given?.type),
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
-    async rotateSecret(id, { tx, ...rotation } = {}) {
+    async rotateSecret(id, { tx, user, ...rotation } = {}) {
       return rotateSecret(db, id, rotation, {
         sealer: await sealerOf(),
         log: ports.log,
-        ...byLibrary(waiting({ tx })),
+        ...byLibrary(waiting({ tx, user })),
       })
     },
     async seek<Result>(
       id: string,
       target: SeekTarget & Partial<DryRunOption>,
-      given?: TxOption,
+      given?: TxOption & UserOption,
     ): Promise<Result> {
       if (Object(target).offset !== undefined && Object(target).time !== undefined)
         throw invalidInput('time', 'cannot be combined with offset')
@@ -458,10 +461,10 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         )
       return offset as Result
     },
-    stopResend(id, given) {
+    async stopResend(id, given) {
       return stopResend(db, id, byLibrary(given))
     },
-    recover(id, given) {
+    async recover(id, given) {
       return recoverWebhook(db, id, byLibrary(given))
     },
     redrive(id, given) {

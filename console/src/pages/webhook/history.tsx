@@ -97,7 +97,13 @@ function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
 export function Actor({ by }: Pick<HistoryEntry, 'by'>): ReactNode {
   return (
     <>
-      {kinds[by.kind]} {by.name !== null && <code>{by.name}</code>}
+      {kinds[by.kind]}{' '}
+      {by.keyName !== undefined && (
+        <>
+          <code>{by.keyName}</code> for{' '}
+        </>
+      )}
+      {by.name !== null && <code>{by.name}</code>}
       {by.isCustomer && ' (customer)'}
     </>
   )

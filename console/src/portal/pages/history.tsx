@@ -75,7 +75,7 @@ function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
 }
 
 export function describeActor({ kind, name, isCustomer }: HistoryEntry['by'], words: HistoryWords): string {
-  if (!isCustomer) return words.byOperator
+  if (!isCustomer) return name ?? words.byOperator
   if (kind === 'portal') return name === null ? words.byPortal : `${name} · ${words.byPortal}`
   return name === null ? words.byCustomer : `${words.byCustomer} (${name})`
 }

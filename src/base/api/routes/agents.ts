@@ -1,5 +1,5 @@
 import { anyJson, boolean, object, text } from '../json-schema.ts'
-import { none, ok, type Routes } from './route.ts'
+import { byUser, none, ok, type Routes } from './route.ts'
 
 /** `/mcp` checks its callers itself, because it also accepts the tokens of an identity provider. */
 export const agentRoutes = {
@@ -42,6 +42,7 @@ export const agentRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    query: byUser,
     answers: none,
   },
   'DELETE /v1/streams/:stream/agents': {
@@ -50,7 +51,7 @@ export const agentRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
-    query: { all: boolean },
+    query: { all: boolean, ...byUser },
     answers: none,
   },
 } satisfies Routes

@@ -1,6 +1,6 @@
 import { keyChangeBody } from '../bodies.ts'
 import { named, text } from '../json-schema.ts'
-import { none, ok, page, pageOf, type Routes } from './route.ts'
+import { byUser, none, ok, page, pageOf, type Routes } from './route.ts'
 
 export const keyRoutes = {
   'POST /v1/keys': {
@@ -28,6 +28,7 @@ export const keyRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: keyChangeBody,
     answers: ok(named('Key')),
   },
@@ -38,6 +39,7 @@ export const keyRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     answers: none,
   },
 } satisfies Routes

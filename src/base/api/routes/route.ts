@@ -72,6 +72,8 @@ export function methodAndPath(name: string): [method: string, path: string] {
 }
 
 export const page = { cursor: text, limit: integer }
+/** The query of the routes that a webhook's history records. */
+export const byUser = { user: text }
 export const ok = (schema: Schema): Route['answers'] => ({ 200: schema })
 export const none: Route['answers'] = { 204: null }
 export const oneOrMore = (name: string): Schema => ({ oneOf: [named(name), list(named(name))] })

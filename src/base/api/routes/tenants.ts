@@ -1,6 +1,6 @@
 import { nothing } from '../bodies.ts'
 import { named } from '../json-schema.ts'
-import { ok, page, pageOf, type Routes } from './route.ts'
+import { byUser, ok, page, pageOf, type Routes } from './route.ts'
 
 export const tenantRoutes = {
   'GET /v1/tenants': {
@@ -43,6 +43,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: nothing,
     optional: true,
     answers: ok(named('Tenant')),
@@ -53,6 +54,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: nothing,
     optional: true,
     answers: ok(named('Tenant')),

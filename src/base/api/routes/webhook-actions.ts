@@ -10,7 +10,7 @@ import {
 } from '../bodies.ts'
 import { boolean, integer, list, named, object, orNull, text, textMap, time } from '../json-schema.ts'
 import { estimateFields } from '../resend.ts'
-import { none, ok, type Routes } from './route.ts'
+import { byUser, none, ok, type Routes } from './route.ts'
 
 export const webhookActionRoutes = {
   'POST /v1/webhooks/:id/pause': {
@@ -20,6 +20,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: nothing,
     optional: true,
     answers: ok(named('Webhook')),
@@ -31,6 +32,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: resumeBody,
     optional: true,
     answers: ok(named('Webhook')),
@@ -74,6 +76,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'replays',
+    query: byUser,
     body: rotationBody,
     optional: true,
     answers: ok(object({ secret: text, 'publicKey?': text, overlapUntil: time, 'warning?': text })),
@@ -85,6 +88,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'acts again',
+    query: byUser,
     body: seekBody,
     answers: ok(object({ offset: integer, waiting: integer, 'estimate?': object(estimateFields) })),
   },
@@ -95,6 +99,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: nothing,
     optional: true,
     answers: ok(named('Webhook')),
@@ -106,6 +111,7 @@ export const webhookActionRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'acts again',
+    query: byUser,
     body: nothing,
     optional: true,
     answers: ok(object({ resent: integer, hasMore: boolean })),

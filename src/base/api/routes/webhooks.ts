@@ -1,5 +1,5 @@
 import { boolean, integer, list, named, object, orNull, text } from '../json-schema.ts'
-import { none, ok, page, type Routes } from './route.ts'
+import { byUser, none, ok, page, type Routes } from './route.ts'
 
 export const webhookRoutes = {
   'POST /v1/webhooks': {
@@ -9,6 +9,7 @@ export const webhookRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'replays',
+    query: byUser,
     body: named('WebhookInput'),
     answers: { 201: named('CreatedWebhook') },
   },
@@ -19,6 +20,7 @@ export const webhookRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: named('WebhookImport'),
     answers: ok(object({ results: list(named('ImportResult')) })),
   },
@@ -53,6 +55,7 @@ export const webhookRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     body: named('WebhookChange'),
     answers: ok(named('Webhook')),
   },
@@ -63,6 +66,7 @@ export const webhookRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    query: byUser,
     answers: none,
   },
 } satisfies Routes

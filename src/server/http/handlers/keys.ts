@@ -18,7 +18,7 @@ import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { ownTenant, viewOf, type View } from '../tenant-view.ts'
-import { actorOf } from '../actor.ts'
+import { actorWithUser } from '../actor.ts'
 
 export function keyHandlers(options: AppOptions, gate: Gate): Handlers<typeof keyRoutes> {
   return {
@@ -83,7 +83,7 @@ function update({ db }: AppOptions, gate: Gate): Handler<'PATCH /v1/keys/:id'> {
   return async (c) => {
     const change = parseBody(keyChangeBody, await readJsonObject(c.req.raw))
     assertOwnScopes(c.caller.grant, change.scopes ?? [])
-    const key = await updateKey(db, c.req.param('id'), change, { by: actorOf(c) })
+    const key = await updateKey(db, c.req.param('id'), change, { by: actorWithUser(c) })
     gate.forget()
     return c.json(key)
   }
@@ -92,7 +92,7 @@ function update({ db }: AppOptions, gate: Gate): Handler<'PATCH /v1/keys/:id'> {
 function revoke({ db }: AppOptions, gate: Gate): Handler<'DELETE /v1/keys/:id'> {
   return async (c) => {
     const { tenant, limits: within } = viewOf(c)
-    if (!(await revokeKey(db, c.req.param('id'), { tenant, within, by: actorOf(c) }))) throw noSuchKey()
+    if (!(await revokeKey(db, c.req.param('id'), { tenant, within, by: actorWithUser(c) }))) throw noSuchKey()
     gate.forget()
     return c.body(null, 204)
   }

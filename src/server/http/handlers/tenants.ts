@@ -10,7 +10,7 @@ import type { Gate } from '../auth.ts'
 import type { AppOptions } from '../context.ts'
 import { integer, single } from '../query.ts'
 import type { Handler, Handlers } from '../resource.ts'
-import { actorOf } from '../actor.ts'
+import { actorWithUser } from '../actor.ts'
 import type { Actor } from '../../../base/api/history.ts'
 
 export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof tenantRoutes> {
@@ -60,6 +60,6 @@ function erase({ db, ports, shutdown }: AppOptions, gate: Gate): Handler<'DELETE
 function act(run: (tenant: string, by: Actor) => Promise<Tenant>): Handler<string> {
   return async (c) => {
     parseBody(nothing, await readOptionalObject(c.req.raw))
-    return c.json(await run(c.req.param('tenant') ?? '', actorOf(c)))
+    return c.json(await run(c.req.param('tenant') ?? '', actorWithUser(c)))
   }
 }

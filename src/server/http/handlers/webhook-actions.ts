@@ -39,7 +39,7 @@ import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { shownFormatError, shownWebhook, viewOf, type View } from '../tenant-view.ts'
 import { timeOf } from '../time-of.ts'
-import { actorOf } from '../actor.ts'
+import { actorWithUser } from '../actor.ts'
 import type { Actor } from '../../../base/api/history.ts'
 
 export function webhookActionHandlers(options: AppOptions): Handlers<typeof webhookActionRoutes> {
@@ -139,7 +139,7 @@ function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>)
       signal: c.req.raw.signal,
       view: viewOf(c),
       db: dbOf(c, options.db),
-      by: actorOf(c),
+      by: actorWithUser(c),
     })
     notifyHost(options.ports, options.onWebhookChange, { id, change: 'revived' })
     return c.json(answer)

@@ -11,6 +11,7 @@ import { shownFormatError, viewOf, type View } from '../tenant-view.ts'
 import { timeOf } from '../time-of.ts'
 import { jsonText, withData } from '../verbatim.ts'
 import { getWebhookHistory } from '../../../webhooks/registry/log/get-history.ts'
+import { actorForCustomer } from '../actor.ts'
 
 export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhookLogRoutes> {
   return {
@@ -101,8 +102,7 @@ function history({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/history'> {
       limit: integer(query, 'limit'),
     })
     for (const entry of entries) {
-      // a customer never learns the names of operators or their keys
-      if (tenant !== null && !entry.by.isCustomer) entry.by.name = null
+      if (tenant !== null) entry.by = actorForCustomer(entry.by)
       entry.next &&= offsets.show(entry.next)
     }
     return c.json({ history: entries, next: entries.at(-1)?.next ?? null })

@@ -27,7 +27,7 @@ import {
   shownWebhook,
   viewOf,
 } from '../tenant-view.ts'
-import { actorOf } from '../actor.ts'
+import { actorWithUser } from '../actor.ts'
 
 /** On one stream, for a tenant without `maxWebhooks`. Each webhook costs a request for every event, and the customer chooses the URL. */
 const maxOfCustomer = 500
@@ -54,7 +54,7 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
     if (view.tenant !== null && view.isPortal && !requestOf(db)?.first)
       input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
     const most = view.tenant === null ? undefined : maxOfCustomer
-    const created = await createWebhook(db, input, rules, { most, by: actorOf(c), linkTypes: view.types })
+    const created = await createWebhook(db, input, rules, { most, by: actorWithUser(c), linkTypes: view.types })
     changed(options, { id: created.id, change: 'created' })
     return c.json(shownWebhook(view, created), 201)
   }
@@ -67,7 +67,7 @@ function importMany(options: AppOptions): Handler<'POST /v1/webhooks/import'> {
     const body = toObject((await readBody(c.req.raw, { maxBytes: dataBodyBytes })).text)
     const results = await importWebhooks(options.db, body as never, rules, {
       most: view.tenant === null ? undefined : maxOfCustomer,
-      by: actorOf(c),
+      by: actorWithUser(c),
       own: (input) => ownWebhook(view, input),
       shown: (error) => shownError(c.caller.grant, error),
     })
@@ -128,7 +128,7 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
     if (view.types !== null && change.types !== undefined)
       change.types = typesUnderLink(view.types, change.types, (await getWebhook(options.db, id)).types)
     const updated = await updateWebhook(options.db, id, change, rules, {
-      by: actorOf(c),
+      by: actorWithUser(c),
       linkTypes: view.types,
     })
     changed(options, { id: updated.id, change: 'updated' })
@@ -139,7 +139,7 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
 function remove(options: AppOptions): Handler<'DELETE /v1/webhooks/:id'> {
   return async (c) => {
     const id = c.req.param('id')
-    await deleteWebhook(options.db, id, { clock: options.ports.clock, by: actorOf(c) })
+    await deleteWebhook(options.db, id, { clock: options.ports.clock, by: actorWithUser(c) })
     changed(options, { id, change: 'deleted' })
     return c.body(null, 204)
   }
