@@ -123,7 +123,8 @@ BEGIN
   v_types := array_fill('webhook.exhausted'::text, ARRAY[coalesce(cardinality(v_dead.o_keys), 0)]) || v_now.o_types;
   IF cardinality(v_types) > 0 THEN
     SELECT a.o_stream_id INTO v_told FROM "millrace"."append"(
-      'millrace.webhooks', v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data,
+      'millrace.webhooks', v_types, v_dead.o_keys || v_now.o_keys,
+      "millrace"."describe_alerts"(v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data, p_log),
       array_fill(NULL::text, ARRAY[cardinality(v_types)]), NULL, NULL) a;
     PERFORM "millrace"."wake_stream"(v_told);
   END IF;

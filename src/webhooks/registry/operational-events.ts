@@ -14,31 +14,44 @@ interface About {
   stream: string
 }
 
+/** What a mail to the endpoint's owner needs, as it was at the time. The owner is the event's `tenant`. */
+interface AboutEndpoint extends About {
+  /** As the webhook shows it: without credentials, and for Slack and Discord only the origin. */
+  url: string
+  description: string | null
+}
+
+interface LastFailure {
+  /** Of the last answer; null: there was none. */
+  status: number | null
+  /** The text that the customer also sees in the portal, such as `answered 503`. */
+  error: string | null
+}
+
 /** The events of `millrace.webhooks`. Times are ISO 8601, UTC. */
 export type WebhookAlerts = {
-  'webhook.disabled': About & { reason: string }
+  /** Nothing is sent until the webhook is turned on again. Its events wait, as long as the stream keeps them. */
+  'webhook.disabled': AboutEndpoint & LastFailure & { reason: string; failingSince: string }
   /** An event has become a dead letter. */
-  'webhook.exhausted': About & {
-    offset: number
-    /** Null if the event has been removed. */
-    type: string | null
-    key: string | null
-    attempts: number
-    /** Of the last answer; null: there was none. */
-    status: number | null
-    error: string | null
-  }
+  'webhook.exhausted': AboutEndpoint &
+    LastFailure & {
+      offset: number
+      /** Null if the event has been removed. */
+      type: string | null
+      key: string | null
+      attempts: number
+      /** Since when every attempt has failed; null: other events arrive. */
+      failingSince: string | null
+    }
   /** Every attempt has failed for 30 minutes. It is published once, until the webhook has recovered or was disabled. */
-  'webhook.failing': About & {
-    failingSince: string
-    /** From then on, an event that fails its last attempt disables the webhook; null: never. */
-    disableAt: string | null
-    /** Of the last answer; null: there was none. */
-    status: number | null
-    error: string | null
-  }
+  'webhook.failing': AboutEndpoint &
+    LastFailure & {
+      failingSince: string
+      /** From then on, an event that fails its last attempt disables the webhook; null: never. */
+      disableAt: string | null
+    }
   /** An attempt has succeeded after a failure, even a single one. */
-  'webhook.recovered': About & {
+  'webhook.recovered': AboutEndpoint & {
     failingSince: string
     /** A `webhook.failing` came before. Events of earlier versions lack it. */
     wasReported?: boolean

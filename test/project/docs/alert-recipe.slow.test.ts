@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { createClient } from '../../../src/client/client.ts'
+import { slack } from '../../../src/webhooks/chat/formats.ts'
 import { rootKey, useApps } from '../../app/support/apps.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { recipeOf } from './support/run-recipe.ts'
@@ -49,4 +50,29 @@ it("the guide's alerts reach the operator, and a customer can't read, change or 
     tenant: 'org_123',
     data: { webhookId: endpoint.id },
   })
+})
+
+it("W12: an alert has its endpoint's URL without secrets, and is erased with the customer", async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  receiver.answer({ status: 410 })
+  const app = apps.create()
+  const chats = app.stream('chats', { formats: { slack: slack({ ping: () => 'ping' }) } })
+  const { webhooks, tenants } = app.store
+  const common = { stream: 'chats', tenant: 'umbrella', description: 'Say "hi" \\ to umbrella' }
+  const created = [
+    await webhooks.create({ ...common, url: `${receiver.url}/services/hush`, format: 'slack' }),
+    await webhooks.create({ ...common, url: `${receiver.url.replace('//', '//kim:hush@')}/hooks` }),
+  ]
+  await chats.publish({ type: 'ping', tenant: 'umbrella', data: 1 })
+  await app.start()
+  const read = async () => (await app.store.stream('millrace.webhooks').read({ tenant: 'umbrella' })).events
+  await expect.poll(read, { timeout: 20_000 }).toHaveLength(2)
+  const alerts = await read()
+  for (const { id, url, description } of created)
+    expect(alerts.find(({ key }) => key === id)).toMatchObject({ data: { url, description, status: 410 } })
+  expect(JSON.stringify(alerts)).not.toContain('hush')
+
+  await tenants.erase('umbrella')
+  expect(JSON.stringify(await app.store.stream('millrace.webhooks').read())).not.toContain('umbrella')
 })

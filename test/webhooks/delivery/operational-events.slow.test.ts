@@ -90,12 +90,27 @@ describe('operational events', () => {
       ...{ webhookId: id, stream: 'orders', offset: bad, type: 'order.created', key: 'b' },
       ...{ attempts: 2, status: 500, error: 'answered 500' },
     }
-    expect(events[0]).toEqual({ type: 'webhook.exhausted', key: id, data: exhausted })
+    const endpoint = { url: (await getWebhook(world.db, id)).url, description: null }
+    // whether another event's success was saved after this failure is a matter of timing
+    const failingSince = expect.toBeOneOf([null, expect.any(String)])
+    expect(events[0]).toEqual({
+      type: 'webhook.exhausted',
+      key: id,
+      data: { ...exhausted, ...endpoint, failingSince },
+    })
     const reason = expect.stringContaining('410')
     expect(events.at(-1)).toEqual({
       type: 'webhook.disabled',
       key: id,
-      data: { webhookId: id, stream: 'orders', reason },
+      data: {
+        webhookId: id,
+        stream: 'orders',
+        reason,
+        ...endpoint,
+        failingSince: expect.any(String),
+        status: 410,
+        error: reason,
+      },
     })
     const types = events.map(({ type }) => type)
     expect(types.filter((type) => type === 'webhook.exhausted')).toHaveLength(1)
@@ -119,7 +134,8 @@ describe('operational events', () => {
     expect(await told()).toEqual([])
     for (let times = 0; times < 2; times++) await flush(flushPart(id, token, { succeeded: true }))
     const failingSince = expect.stringMatching(/^\d{4}-\d\d-\d\dT.*Z$/)
-    const data = { webhookId: id, stream: 'orders', failingSince, wasReported: false }
+    const { url } = await getWebhook(world.db, id)
+    const data = { webhookId: id, stream: 'orders', url, description: null, failingSince, wasReported: false }
     expect(await told()).toEqual([{ type: 'webhook.recovered', key: id, data }])
   })
 
@@ -163,9 +179,15 @@ describe('operational events', () => {
         await flush(flushPart(id, token, { failed: true, log: [lastAttempt], release: flushes === 1 }))
       const events = await told()
       expect(events).toHaveLength(times)
+      const { url, failingSince } = await getWebhook(world.db, id)
       expect(events.at(-1)!.data).toEqual({
         webhookId: id,
         stream: 'orders',
+        url,
+        description: null,
+        failingSince,
+        status: lastAttempt.status,
+        error: lastAttempt.error,
         reason: 'every attempt has failed for 5 days',
       })
       await resumeWebhook(world.db, id)

@@ -35,7 +35,8 @@ describe.for([
     await platform.advance(1_000)
     await platform.call('GET', '/v1/webhooks')
     const { webhooks } = platform.store
-    const { id } = await platform.webhook('acme', { tenant: 'acme', maxAttempts: 1, disableAfterMs: days(2) })
+    const settings = { tenant: 'acme', description: 'Billing', maxAttempts: 1, disableAfterMs: days(2) }
+    const { id, url } = await platform.webhook('acme', settings)
     // a lone failure, however long ago, and then 29 minutes of them
     await answerAfter(platform, 0, 500)
     await answerAfter(platform, minutes(60), 200)
@@ -48,12 +49,16 @@ describe.for([
     const disableAt = new Date(Date.parse(failingSince!) + days(2)).toISOString()
     await answerAfter(platform, minutes(60), 500)
     await answerAfter(platform, 0, 200)
-    await webhooks.update(id, { disableAfterMs: null })
+    await webhooks.update(id, { disableAfterMs: null, description: null })
     for (const status of [500, 200, 500, 500]) await answerAfter(platform, minutes(31), status)
+    const again = (await webhooks.get(id)).failingSince
+    await webhooks.update(id, { disableAfterMs: days(2) })
+    await answerAfter(platform, 0, 410)
     expect(mails).toEqual([
-      `acme: ${id} is failing: answered 502. We may turn it off from ${disableAt}.`,
-      `acme: ${id} works again.`,
-      `acme: ${id} is failing: answered 500.`,
+      `acme: Billing (${url}) has been failing since ${failingSince}: answered 502. We keep trying. We may turn it off from ${disableAt}.`,
+      `acme: Billing (${url}) works again.`,
+      `acme: ${url} has been failing since ${again}: answered 500. We keep trying.`,
+      `acme: ${url} is turned off: answered 410 Gone. Turn it on to get your events.`,
     ])
     const alerts = platform.store.stream<WebhookAlerts>('millrace.webhooks')
     expect(
@@ -66,7 +71,7 @@ describe.for([
       { disableAt: null },
     ])
     // deliveries change nothing
-    expect(await webhooks.history(id)).toHaveLength(2)
+    expect(await webhooks.history(id)).toHaveLength(3)
   })
 
   it('W20: warns again after a disabled webhook was resumed, but not after a pause or a new URL', async () => {
