@@ -49,6 +49,7 @@ export const sidebar: Section[] = [
         'the delivery log, dead letters, skipping events, rotating secrets',
       ),
       page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
+      page('/webhooks/settings-page', 'Your own settings page', 'record who changes an endpoint there'),
       page('/webhooks/authentication', 'Authentication', 'passwords, tokens and OAuth 2 for endpoints'),
       page('/webhooks/formats', 'Formats', 'your own payloads and signatures'),
       page('/webhooks/slack-and-discord', 'Slack and Discord', 'post events and alerts to a channel'),

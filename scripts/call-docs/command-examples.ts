@@ -53,6 +53,7 @@ export const commandExamples: Record<string, string[]> = {
     'tenants show acme',
     'tenants suspend acme',
     'tenants resume acme',
+    'tenants revoke-links acme',
     'tenants erase acme',
   ],
   Sources: [

@@ -140,6 +140,7 @@ export const sections: Section[] = [
       'GET /v1/tenants/:tenant': {},
       'POST /v1/tenants/:tenant/suspend': {},
       'POST /v1/tenants/:tenant/resume': {},
+      'POST /v1/tenants/:tenant/revoke-links': {},
       'DELETE /v1/tenants/:tenant': {},
     },
   },

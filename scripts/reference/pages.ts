@@ -125,7 +125,7 @@ const webhooks: Page = {
       title: 'Customers',
       intro:
         "A tenant is one of your customers, named by your own id. You don't have to create it first. Customers manage their webhooks in the [portal](../webhooks/portal.md).",
-      entries: ['app.portalLink', ...of('tenants', 'list get put suspend resume erase')],
+      entries: ['app.portalLink', ...of('tenants', 'list get put suspend resume revokeLinks erase')],
     },
     {
       title: 'Formats in code',

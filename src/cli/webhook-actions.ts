@@ -174,7 +174,10 @@ async function challenge({ client, options, json, done, style, cli }: Call, id: 
 
 type RotateFlags = { secret?: string; overlapHours?: number }
 
-async function rotate({ client, options, asUser, flags, done, style }: Call<RotateFlags>, id: string): Promise<void> {
+async function rotate(
+  { client, options, asUser, flags, done, style }: Call<RotateFlags>,
+  id: string,
+): Promise<void> {
   const { secret, overlapHours } = flags
   const overlapMs = overlapHours === undefined ? undefined : overlapHours * hourMs
   // first, so that no error can come between the new secret and its only output

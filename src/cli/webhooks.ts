@@ -66,7 +66,8 @@ export function addWebhooks(program: Command, cli: Cli): void {
     await client.webhooks.delete(id, asUser)
     done({ deleted: true }, `deleted ${id}`)
   })
-    .description('Delete a webhook. Undelivered events are not sent.').addOption(userOption())
+    .description('Delete a webhook. Undelivered events are not sent.')
+    .addOption(userOption())
     .argument('<id>', "the webhook's id")
 }
 

@@ -17,7 +17,8 @@ import { follow } from './follow.ts'
 import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type {
   AnyEvents,
-  CallOptions, ChangeOptions,
+  CallOptions,
+  ChangeOptions,
   EventPage,
   FollowOptions,
   FoundEvents,

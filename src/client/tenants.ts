@@ -21,6 +21,8 @@ export interface TenantsClient {
   suspend(tenant: string, options?: ChangeOptions): Promise<Tenant>
   /** Resumes deliveries where they stopped, in order. @throws NOT_FOUND */
   resume(tenant: string, options?: ChangeOptions): Promise<Tenant>
+  /** Ends the tenant's portal links and tokens, on all servers within 10 seconds. Its API keys and webhooks stay, and later links work. */
+  revokeLinks(tenant: string, options?: CallOptions): Promise<Tenant>
   /**
    * Erases a tenant for good, with its events in all streams, its webhooks, its keys and everything stored about
    * them. If there is a lot, `done` is false after a few seconds: the server continues, and you can call this again
@@ -49,6 +51,7 @@ export function createTenants(send: Send): TenantsClient {
     },
     suspend: act('suspend'),
     resume: act('resume'),
+    revokeLinks: act('revoke-links'),
     async erase(tenant, { signal } = {}) {
       return jsonOf(await send({ method: 'DELETE', path: item(tenant), signal }))
     },

@@ -12,9 +12,7 @@ export async function createToken(
   options?: CreateOptions,
 ): Promise<CreatedToken> {
   assertTenantOrAll(input)
-  return jsonOf(
-    await send({ ...options, method: 'POST', path: '/v1/tokens', body: bodyOf(input) }),
-  )
+  return jsonOf(await send({ ...options, method: 'POST', path: '/v1/tokens', body: bodyOf(input) }))
 }
 
 export async function createPortalLink(
@@ -22,7 +20,5 @@ export async function createPortalLink(
   input: NewPortalLink,
   options?: CreateOptions,
 ): Promise<PortalLink> {
-  return jsonOf(
-    await send({ ...options, method: 'POST', path: '/v1/portal-links', body: bodyOf(input) }),
-  )
+  return jsonOf(await send({ ...options, method: 'POST', path: '/v1/portal-links', body: bodyOf(input) }))
 }

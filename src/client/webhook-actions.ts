@@ -172,7 +172,12 @@ export interface WebhookActions {
 const longestAttemptMs = 30_000
 
 export function createWebhookActions(send: Send, item: (id: string) => string): WebhookActions {
-  const post = async (id: string, action: string, options?: CreateOptions & ChangeOptions, body: object = {}) => {
+  const post = async (
+    id: string,
+    action: string,
+    options?: CreateOptions & ChangeOptions,
+    body: object = {},
+  ) => {
     return send({
       ...options,
       method: 'POST',

@@ -23,7 +23,10 @@ export interface WebhooksClient extends WebhookActions {
    *
    * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN, OFFSET_AHEAD
    */
-  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: CreateOptions & ChangeOptions): Promise<CreatedWebhook>
+  create<Shape>(
+    input: WebhookInput & SureTenant<Shape>,
+    options?: CreateOptions & ChangeOptions,
+  ): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, 1 MiB in all. Returns a result for each, in order: an
    * endpoint that fails doesn't stop the others. A repeat creates nothing twice, and changes nothing.

@@ -76,6 +76,24 @@ it("a stream's readers say what has stopped them", async () => {
   ])
 })
 
+it("names the user of a change, and revokes a tenant's links", async () => {
+  const { id } = await client.webhooks.create({
+    stream: 'named',
+    tenant: 'acme',
+    url: 'https://example.com/',
+  })
+  const changes = [`webhooks update ${id} --description new`, `webhooks resume ${id}`, 'tenants suspend acme']
+  for (const change of [`webhooks pause ${id}`, ...changes]) await cli(`${change} --user Kim`)
+  expect((await cli(`webhooks history ${id}`)).out.match(/Kim, with the key root/g)).toHaveLength(4)
+
+  const { token } = await client.createToken({ stream: 'named', tenant: 'acme' })
+  expect((await cli('tenants revoke-links acme')).out).toBe('✓ revoked the links and tokens of acme\n')
+  const response = await fetch(`${server.url}/v1/streams/named/events`, {
+    headers: { authorization: `Bearer ${token}` },
+  })
+  expect(response.status).toBe(401)
+})
+
 it('says that a tenant is being erased, and that a changed schedule stays paused', async () => {
   await client.tenants.put('gone', {})
   await server.db.drizzle.execute(sql`update millrace.tenants set erasing_since = now() where name = 'gone'`)

@@ -31,6 +31,8 @@ export interface TokenClaims {
   issuer: string
   /** Epoch milliseconds. */
   until: number
+  /** @internal When a run's token was issued, in epoch milliseconds. See src/server/http/run-binding.ts. */
+  issuedAt?: number
   /** Only this stream; null: every stream. */
   stream: string | null
   /** Only the tenant whose key has this hash, as long as that key exists: see tenant-key.ts. Null: all tenants. */

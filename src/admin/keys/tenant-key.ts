@@ -5,7 +5,7 @@ import { createKeyId, randomHex } from './api-key.ts'
 
 /**
  * Returns the hash of the key that all tokens of a tenant depend on. It is created with the first token, and deleted when the
- * tenant is erased. Nobody has this key, and it grants nothing. One statement.
+ * tenant is erased or its links are revoked. Nobody has this key, and it grants nothing. One statement.
  *
  * @throws CONFLICT while the tenant is being erased
  */

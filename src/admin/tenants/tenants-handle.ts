@@ -5,6 +5,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import { putTenant, resumeTenant, suspendTenant } from './change-tenant.ts'
 import { eraseTenant, type EraseOptions } from './erase-tenant.ts'
 import { getTenant, listTenants, type TenantListRange } from './read-tenants.ts'
+import { revokeLinks } from './revoke-links.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 import type { UserOption } from '../../base/api/history.ts'
 
@@ -61,6 +62,16 @@ export interface Tenants {
    */
   resume(tenant: string, options?: TxOption & UserOption): Promise<Tenant>
   /**
+   * Ends the tenant's portal links, its streams' tokens and the tokens of its runs, and returns the tenant. All servers refuse
+   * them within 10 seconds, also in open requests. Its API keys and webhooks stay, and later links work.
+   *
+   * With `{ tx }`, create new links after the commit.
+   *
+   * @example
+   * await app.store.tenants.revokeLinks('acme')
+   */
+  revokeLinks(tenant: string, options?: TxOption): Promise<Tenant>
+  /**
    * Deletes a tenant for good, with its events, webhooks, runs and API keys. Returns `{ done, events, webhooks }`.
    * Don't call it in a transaction, because it commits in small steps.
    *
@@ -76,6 +87,7 @@ export const tenantCalls: Calls<Tenants> = {
   erase: { wakes: 'all' },
   put: { options: 2, wakes: 'nobody' },
   suspend: { options: 1, wakes: 'all' },
+  revokeLinks: { options: 1, wakes: 'nobody' },
   get: { options: 1 },
   list: {},
 }
@@ -87,8 +99,9 @@ export function createTenants(db: Db, clock: Clock): Tenants {
     get: (tenant, options) => getTenant(db, tenant, options),
     put: (tenant, input, options) => putTenant(db, tenant, input, options),
     suspend: async (tenant, options = {}) =>
-      suspendTenant(db, tenant, byLibrary(options.tx === undefined ? { ...options, clock } : options)),
+      suspendTenant(db, tenant, byLibrary({ ...options, ...(options.tx === undefined && { clock }) })),
     resume: async (tenant, options) => resumeTenant(db, tenant, byLibrary(options)),
+    revokeLinks: (tenant, options) => revokeLinks(db, tenant, options),
     erase: (tenant, options) => eraseTenant(db, tenant, { ...options, clock }),
   }
 }

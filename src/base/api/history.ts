@@ -66,7 +66,9 @@ export interface HistoryRange {
   cursor?: number | undefined
 }
 
-const actor = { kind: oneOf(...kinds), name: orNull(text), isCustomer: boolean } satisfies Fields<Omit<Actor, 'keyName'>>
+const actor = { kind: oneOf(...kinds), name: orNull(text), isCustomer: boolean } satisfies Fields<
+  Omit<Actor, 'keyName'>
+>
 const entry = {
   type: oneOf(...types),
   fields: list(text),

@@ -27,7 +27,7 @@ export interface NewToken {
   expiresInSeconds?: number
 }
 
-/** A token. It isn't stored, and becomes invalid when the key that created it is revoked, or its tenant is erased. */
+/** A token. It isn't stored, and becomes invalid when the key that created it is revoked, its tenant's links are revoked, or its tenant is erased. */
 export interface CreatedToken {
   token: string
   /** ISO 8601, UTC. */

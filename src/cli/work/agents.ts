@@ -31,7 +31,9 @@ export function addAgents(program: Command, cli: Cli): void {
       { stream, agents: false, ...check },
       `${cell(stream)} is closed to agents, and their subscriptions have ended`,
     )
-  }).description('Close a stream to agents, which ends their subscriptions.').addOption(userOption())
+  })
+    .description('Close a stream to agents, which ends their subscriptions.')
+    .addOption(userOption())
   serverCommand(agents, cli, 'list', ({ client, list }) =>
     list({
       page: (range) => client.webhooks.list({ ...range, agents: true }),

@@ -56,12 +56,14 @@ export function addKeys(program: Command, cli: Cli): void {
       "replace the streams or the prefix of a tenant's key (default: unchanged)",
       list,
     )
-    .option('--scopes <scopes>', 'replace its scopes (default: unchanged)', list).addOption(userOption())
+    .option('--scopes <scopes>', 'replace its scopes (default: unchanged)', list)
+    .addOption(userOption())
   serverCommand(keys, cli, 'revoke', async ({ client, asUser, done }, id: string) => {
     await client.keys.revoke(id, asUser)
     done({ id, revoked: true }, `revoked ${id}`)
   })
-    .description('Revoke a key. All servers reject it within 10 seconds.').addOption(userOption())
+    .description('Revoke a key. All servers reject it within 10 seconds.')
+    .addOption(userOption())
     .argument('<id>', "the API key's id")
 }
 

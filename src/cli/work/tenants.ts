@@ -16,7 +16,7 @@ Examples:
   $ millrace tenants put org_123 --description 'Acme Ltd.'
   $ millrace tenants suspend org_123`
 
-/** `millrace tenants list | show | put | suspend | resume | erase` */
+/** `millrace tenants list | show | put | suspend | resume | revoke-links | erase` */
 export function addTenants(program: Command, cli: Cli): void {
   const tenants = program
     .command('tenants')
@@ -55,12 +55,19 @@ export function addTenants(program: Command, cli: Cli): void {
     )
   serverCommand(tenants, cli, 'suspend <tenant>', async ({ client, asUser, done }, tenant: string) => {
     const suspended = await client.tenants.suspend(tenant, asUser)
-    // any name is accepted, so this is how a typo shows
-    done(suspended, `suspended ${cell(tenant)}${suspended.webhooks === 0 ? ', which has no webhooks' : ''}`)
-  }).description('Stop all deliveries to a tenant. Its events wait, as long as their stream keeps them.').addOption(userOption())
+    done(suspended, `suspended ${cell(tenant)}${withoutWebhooks(suspended)}`)
+  })
+    .description('Stop all deliveries to a tenant. Its events wait, as long as their stream keeps them.')
+    .addOption(userOption())
   serverCommand(tenants, cli, 'resume <tenant>', async ({ client, asUser, done }, tenant: string) =>
     done(await client.tenants.resume(tenant, asUser), `resumed ${cell(tenant)}`),
-  ).description('Resume deliveries where they stopped.').addOption(userOption())
+  )
+    .description('Resume deliveries where they stopped.')
+    .addOption(userOption())
+  serverCommand(tenants, cli, 'revoke-links <tenant>', async ({ client, options, done }, tenant: string) => {
+    const found = await client.tenants.revokeLinks(tenant, options)
+    done(found, `revoked the links and tokens of ${cell(tenant)}${withoutWebhooks(found)}`)
+  }).description("End a tenant's portal links and tokens within 10 seconds. Its API keys and webhooks stay.")
   serverCommand(tenants, cli, 'erase <tenant>', erase)
     .description('Delete a tenant for good, with its events, webhooks and keys.')
     .option('--yes', "don't ask for confirmation")
@@ -73,6 +80,11 @@ async function put(
   const { maxWebhooks, ...others } = flags
   const limit = maxWebhooks !== undefined && { maxWebhooks: maxWebhooks === 'none' ? null : maxWebhooks }
   done(await client.tenants.put(tenant, { ...others, ...limit }, options), `put ${cell(tenant)}`)
+}
+
+/** Any name is accepted, so this is how a typo shows. */
+function withoutWebhooks({ webhooks }: Tenant): string {
+  return webhooks === 0 ? ', which has no webhooks' : ''
 }
 
 function stateOf({ erasingSince, suspendedAt }: Tenant, style: Style): string {

@@ -25,6 +25,11 @@ export function isoDate<Column extends AnyColumn<{ data: Date }>>(
   return isoText(sql`${column}`).mapWith(column) as SQL<GetColumnData<Column>>
 }
 
+/** Converts a timestamptz to text with its epoch milliseconds and their fraction, for times that may be closer than a millisecond. */
+export function epochMsText(value: SQL): SQL {
+  return floatText(sql`date_part('epoch'::text, ${value}) * 1000::double precision`)
+}
+
 /** Converts a double precision to text with all its digits. A cast rounds if extra_float_digits is below 1. */
 export function floatText(value: SQL): SQL {
   return sql`to_char(${value}, '9.9999999999999999EEEE')`

@@ -28,6 +28,8 @@ export function tenantTables(schema: PgSchema) {
       eraseThrough: bigint('erase_through', { mode: 'number' }),
       /** How far Millrace's own stream has been searched for notices about the tenant's events. */
       noticesThrough: bigint('notices_through', { mode: 'number' }),
+      /** The tokens of its runs that were issued before this time no longer work. */
+      linksRevokedAt: timestamptz('links_revoked_at'),
     },
     // lists are sorted like this, whatever the database's collation
     (t) => [

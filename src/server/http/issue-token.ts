@@ -25,7 +25,7 @@ import { formatFinder } from '../../webhooks/registry/known-format.ts'
 import type { LocalFormats } from '../../webhooks/sending/formats/own-format.ts'
 import { grantFormats } from './portal-formats.ts'
 import { assertLinkTypes } from './portal-types.ts'
-import { sendingTimes } from './run-binding.ts'
+import { tokenTimes } from './run-binding.ts'
 import { createToken } from './token.ts'
 
 /** Who issues a token, and what that takes. */
@@ -81,10 +81,10 @@ export async function issueRunToken(
   settings: object,
 ): Promise<CreatedToken> {
   const { expiresInSeconds, showError = false } = parseBody(runTokenBody, settings)
-  const sent = await sendingTimes(issuer.db, issuer.clock, run)
+  const { sent, issuedAt } = await tokenTimes(issuer.db, issuer.clock, run)
   return issueToken(
     issuer,
-    { stream: null, tenant: null, run: { ...run, showError, sent } },
+    { stream: null, tenant: null, issuedAt, run: { ...run, showError, sent } },
     expiresInSeconds,
   )
 }

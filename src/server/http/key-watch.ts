@@ -24,17 +24,21 @@ export function createKeyWatch(
     : listenForKeys(known, clock, attach, withinMs)
 }
 
-/** A revocation sends a wake. One more check finds keys that were revoked just before their request arrived. */
+/** A revocation sends a wake. One more check finds keys that were revoked before their request arrived, while the cache had them. */
 function listenForKeys(known: KnownKeys, clock: Clock, attach: AttachWaker, lookMs: number): WatchKey {
   const watched = new Map<string, Set<() => void>>()
   let timer: TimerHandle | undefined
+  let lookAt = 0
   let waker: Waker | undefined
 
-  function lookLater(): void {
-    timer ??= clock.setTimeout(() => {
+  function lookLater(inMs = lookMs): void {
+    if (timer !== undefined && lookAt <= clock.now() + inMs) return
+    if (timer !== undefined) clock.clearTimeout(timer)
+    lookAt = clock.now() + inMs
+    timer = clock.setTimeout(() => {
       timer = undefined
       void look()
-    }, lookMs)
+    }, inMs)
   }
 
   async function look(): Promise<void> {
@@ -54,7 +58,7 @@ function listenForKeys(known: KnownKeys, clock: Clock, attach: AttachWaker, look
       waker = attach('k', lookMs)
       void listen(waker)
     }
-    lookLater()
+    lookLater(Math.max(0, lookMs - known.ageMs(hash)))
     return () => {
       ends.delete(end)
       if (ends.size === 0 && watched.get(hash) === ends) watched.delete(hash)
@@ -101,7 +105,7 @@ function pollKeys(known: KnownKeys, clock: Clock, withinMs: number): WatchKey {
   }
 
   return (hash, end) => {
-    const since = clock.now()
+    const since = clock.now() - known.ageMs(hash)
     const endIfRevoked = (): void => void (want(hash).isRevoked && end())
     let timer = clock.setTimeout(function tick() {
       timer = clock.setTimeout(tick, tickMs)
@@ -110,7 +114,7 @@ function pollKeys(known: KnownKeys, clock: Clock, withinMs: number): WatchKey {
       if (now - Math.max(since, checkedAt) >= everyMs && now - askedAt >= 2 * tickMs)
         void check(now).then(endIfRevoked)
     }, tickMs)
-    forgetUnwanted(since)
+    forgetUnwanted(clock.now())
     want(hash)
     return () => clock.clearTimeout(timer)
   }

@@ -34,6 +34,8 @@ export interface KnownKeys {
    * database doesn't answer. One statement.
    */
   confirm(watched: Iterable<string>): Promise<Set<string> | undefined>
+  /** How long ago this version of a key was last found in the database; 0 if it isn't cached. */
+  ageMs(version: string): number
   /** A key was revoked on this server. */
   forget(): void
 }
@@ -99,6 +101,10 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
   return {
     lookUp,
     confirm,
+    ageMs(version) {
+      const entry = entryOf(version)
+      return entry === undefined ? 0 : clock.now() - entry.checkedAt
+    },
     forget() {
       revocations += 1
       known.clear()

@@ -56,7 +56,7 @@ export function createLiveRuns(db: Db, clock: Clock, host: keyof typeof flowing 
   return async ({ withResult = true, accepts, ...run }) => {
     const found = await readShared(run)
     if (found === undefined || accepts?.(found) === false) return undefined
-    const { output, ...state } = found
+    const { output, linksRevokedAt: _, ...state } = found
     // a result may be large, and a page only asks for it once
     const needsResult = withResult && state.state === 'succeeded' && output?.hasMore !== true
     const whole = needsResult ? await getRun(db, run.job, run.id) : state

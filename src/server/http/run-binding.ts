@@ -9,7 +9,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import { toDate } from '../../postgres/db/decode.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
-import { isoText } from '../../postgres/db/sql-text.ts'
+import { epochMsText, isoText } from '../../postgres/db/sql-text.ts'
 import type { RunWithOutput } from '../../work/steps/get-run.ts'
 
 /** The caller may be in a transaction that has the pool's last connection. */
@@ -18,24 +18,30 @@ const waitMs = 250
 const skewMs = 10_000
 
 /**
- * The earliest and the latest time at which a run may have been sent, in epoch milliseconds. They only differ if the run
- * isn't committed yet, or the database doesn't answer. One statement.
+ * The times for a run's token, in epoch milliseconds. `sent` has the earliest and the latest time at which the run may have been
+ * sent. They only differ if the run isn't committed yet, or the database doesn't answer. One statement.
  */
-export async function sendingTimes(db: Db, clock: Clock, { id }: RunReference): Promise<[number, number]> {
+export async function tokenTimes(
+  db: Db,
+  clock: Clock,
+  { id }: RunReference,
+): Promise<{ sent: [number, number]; issuedAt: number }> {
   const { messages, runs } = db.tables
   const sentAt = sql`coalesce((select m.sent_at from ${messages} m where m.id = ${id}::bigint),
     (select r.sent_at from ${runs} r where r.id = ${id}::bigint))`
   const asking = runQuery<{ sent: string | null; now: string }>(
     db,
-    sql`select ${isoText(sentAt)} as sent, ${isoText(sql`clock_timestamp()`)} as now`,
+    sql`select ${isoText(sentAt)} as sent, ${epochMsText(sql`clock_timestamp()`)} as now`,
   )
   try {
     const { sent, now } = (await within(clock, { ms: waitMs, what: 'finding the run' }, asking))[0]!
-    const latest = toDate(sent ?? now).getTime()
-    return [sent === null ? 0 : latest, latest]
+    const issuedAt = Number(now)
+    const latest = sent === null ? Math.floor(issuedAt) : toDate(sent).getTime()
+    return { sent: [sent === null ? 0 : latest, latest], issuedAt }
   } catch (error) {
     if (!isMillraceError(error) || !error.retryable) throw error
-    return [0, clock.date().getTime() + skewMs]
+    const issuedAt = clock.date().getTime()
+    return { sent: [0, issuedAt + skewMs], issuedAt }
   }
 }
 
@@ -43,4 +49,9 @@ export async function sendingTimes(db: Db, clock: Clock, { id }: RunReference): 
 export function isRunOf({ run }: TokenClaims, { sentAt }: RunWithOutput): boolean {
   const at = sentAt.getTime()
   return run?.sent !== undefined && at >= run.sent[0] && at <= run.sent[1]
+}
+
+/** Whether `tenants.revokeLinks` was called for the run's tenant after the token was issued. */
+export function isRevoked({ issuedAt = 0 }: TokenClaims, { linksRevokedAt }: RunWithOutput): boolean {
+  return linksRevokedAt !== undefined && issuedAt < linksRevokedAt
 }

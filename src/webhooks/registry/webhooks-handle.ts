@@ -96,7 +96,10 @@ export interface Webhooks {
    *   types: ['order.*'],
    * })
    */
-  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: TxOption & UserOption): Promise<CreatedWebhook>
+  create<Shape>(
+    input: WebhookInput & SureTenant<Shape>,
+    options?: TxOption & UserOption,
+  ): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, with one statement. Returns an object for each
    * endpoint, in order, whose `result` is `created`, `exists`, `failed`, or `new` in a dry run. An endpoint that fails
@@ -206,7 +209,11 @@ export interface Webhooks {
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption & UserOption): Promise<RotatedSecret>
   /** Changes nothing, and returns what the seek would send again. */
-  seek(id: string, target: SeekTarget & DryRunOption, options?: TxOption & UserOption): Promise<ResendEstimate>
+  seek(
+    id: string,
+    target: SeekTarget & DryRunOption,
+    options?: TxOption & UserOption,
+  ): Promise<ResendEstimate>
   /**
    * Moves the webhook back to replay events, or forward to skip them. Returns its new offset.
    *

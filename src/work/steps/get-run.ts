@@ -5,7 +5,7 @@ import type { ChildCounts, Run, RunAddress, RunList } from '../../base/api/run.t
 import { bigintArray, textArray } from '../../postgres/db/array-literal.ts'
 import { toDate, toDateOrNull, toNumber } from '../../postgres/db/decode.ts'
 import { fittingRows } from '../../postgres/db/page-of.ts'
-import { isoText } from '../../postgres/db/sql-text.ts'
+import { epochMsText, isoText } from '../../postgres/db/sql-text.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { childCounts } from './child-counts.ts'
@@ -77,6 +77,8 @@ export type WantedRun = RunReference & { after?: number | undefined }
 /** A run, and its output at the same instant. */
 export type RunWithOutput = Run & {
   output?: Pick<OutputPage, 'parts' | 'next' | 'hasMore' | 'history'>
+  /** When its tenant's links and tokens were last revoked, in epoch milliseconds. Absent: never. */
+  linksRevokedAt?: number
 }
 
 interface StateColumns {
@@ -85,6 +87,7 @@ interface StateColumns {
   output: string | null
   gap: string | null
   history: string | null
+  revoked: string | null
 }
 
 /** Of all pages of output in one statement, besides the first part of each. */
@@ -104,12 +107,14 @@ export async function getRunStates(
     ${qualified(db, 'read_output')}(f.id, u.after::integer, ${Math.floor(outputBytes / wanted.length)}::integer) end as output,
     case when u.after >= 0::bigint then (
       select to_hex(hashtextextended(${qualified(db, 'server_history')}(), coalesce(i.gap_through, 0::bigint))) from ${installation}
-    ) end as history`
+    ) end as history,
+    (select ${epochMsText(sql`t.links_revoked_at`)} from ${db.tables.tenants} t where t.name = r.tenant) as revoked`
   const rows = await selectRuns<StateColumns>(db, found, columns)
   const runs = new Map<string, RunWithOutput>()
-  for (const { job, after, output, history, ...row } of rows)
+  for (const { job, after, output, history, revoked, ...row } of rows)
     runs.set(`${row.id} ${after} ${job}`, {
       ...toRun(row),
+      ...(revoked !== null && { linksRevokedAt: Number(revoked) }),
       ...(output && { output: { ...JSON.parse(output), history } }),
     })
   return wanted.map(({ job, id, after = -1 }) => runs.get(`${id} ${after} ${job}`))

@@ -91,6 +91,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'DELETE /v1/tenants/:tenant': tenants.erase,
   'POST /v1/tenants/:tenant/suspend': tenants.suspend,
   'POST /v1/tenants/:tenant/resume': tenants.resume,
+  'POST /v1/tenants/:tenant/revoke-links': tenants.revokeLinks,
   'POST /v1/channels/:channel': store.notify,
   'GET /v1/channels/:channel': store.listen,
   'GET /v1/queues': store.queues,

@@ -175,6 +175,7 @@ describe.each(Object.keys(orms))('a transaction of %s', (kind) => {
       expect(await webhooks.redrive(id, { since: new Date(), tx })).toBe(0)
       await tenants.suspend(name, { tx })
       await tenants.resume(name, { tx })
+      await tenants.revokeLinks(name, { tx })
       const key = await keys.create({ name, scopes: ['read'] }, { tx })
       expect(await keys.revoke(key.id, { tx })).toBe(true)
       return webhooks.get(id, { tx })

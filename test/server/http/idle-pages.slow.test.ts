@@ -72,6 +72,28 @@ describe('the keys of many pages', () => {
     expect((await known.lookUp(one!.hash))!.tenant!.secret).not.toBe(before!.tenant!.secret)
   })
 
+  it.for(['with', 'without'])(
+    'H8: end a request within ten seconds of a revocation that the cache has hidden from it, %s wakes',
+    async (wakes) => {
+      const { db, clock, pass } = setUp()
+      const { id, hash } = (await createKeys(1))[0]!
+      const known = createKnownKeys(db, clock)
+      // the wake has passed before the request arrives
+      const silent = () => ({ wait: () => new Promise(() => {}), close() {} })
+      const attach = wakes === 'with' ? (silent as never) : undefined
+      const watch = createKeyWatch({ ports: { ...createSystemPorts(), clock }, attach }, known, 10_000)
+      await known.lookUp(hash)
+      await revokeKey(open().db, id)
+      await pass(7_000)
+      expect(await known.lookUp(hash)).not.toBeNull()
+      const end = vi.fn()
+      const leave = watch(hash, end)
+      await pass(3_000)
+      leave()
+      expect(end).toHaveBeenCalled()
+    },
+  )
+
   it('are watched with one statement without wakes, also after the first request has vanished', async () => {
     const { db, clock, counting, pass } = setUp()
     const [first, ...keys] = await createKeys(20)

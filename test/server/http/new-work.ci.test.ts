@@ -254,6 +254,7 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "POST /v1/queues/:queue/extend",
       "POST /v1/schedules/:name/pause",
       "POST /v1/session",
+      "POST /v1/tenants/:tenant/revoke-links",
       "POST /v1/tokens",
       "POST /v1/webhooks/:id/challenge",
       "POST /v1/webhooks/:id/sign",

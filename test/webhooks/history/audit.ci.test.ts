@@ -6,7 +6,7 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { slack } from '../../../src/webhooks/chat/formats.ts'
 import { getWebhookHistory } from '../../../src/webhooks/registry/log/get-history.ts'
-import { appWith, rootKey } from '../../app/support/apps.ts'
+import { appWith, call, rootKey } from '../../app/support/apps.ts'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createRuntimeRole } from '../../support/runtime-role.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
@@ -218,6 +218,90 @@ it("W21: a customer sees its own history, without the names of the operator's ke
   await expect(own.webhooks.create({ stream: 'millrace.audit', url })).rejects.toMatchObject({
     code: 'INVALID_NAME',
   })
+})
+
+it.for(['library', 'key'] as const)(
+  'W21: every recorded call of a %s can name its user, whom the customer sees too',
+  async (kind) => {
+    const [tenant, user] = [`named by ${kind}`, 'Zoë 李 <b>&user=+%41 (u_42)']
+    const { webhooks, tenants } = kind === 'key' ? checkedClient(world.db) : store
+    const { id } = await webhooks.create({ stream, tenant, url }, { user })
+    await webhooks.update(id, { description: 'new' }, { user })
+    await webhooks.pause(id, { user })
+    await webhooks.resume(id, { user })
+    await webhooks.rotateSecret(id, { user })
+    const { offset } = await store.stream(stream).publish({ type: 'a', data: 1, tenant })
+    await webhooks.seek(id, { offset }, { user })
+    await webhooks.seek(id, { offset: 0 }, { user })
+    await webhooks.stopResend(id, { user })
+    await world.sql(`update millrace.webhooks set state = 'disabled' where id = $1`, [id])
+    await webhooks.recover(id, { user })
+    await tenants.suspend(tenant, { user })
+    await tenants.resume(tenant, { user })
+    const link = await clientOf(rootKey).createPortalLink({ tenant, stream })
+    const shown = await clientOf(link.url.split('#token=')[1]).webhooks.history(id)
+    await webhooks.delete(id, { user })
+    const [imported] = await webhooks.import(stream, [{ id: kind, tenant, url }], { user })
+
+    const by = { kind, name: user, isCustomer: false }
+    expect(shown.map((entry) => entry.by)).toEqual(Array.from({ length: 11 }, () => by))
+    const events = [...(await eventsOf(id)), ...(await eventsOf(imported!.id!))]
+    expect(events.map(({ data }) => (data as { by: unknown }).by)).toEqual(
+      Array.from({ length: 13 }, () => ({ ...by, ...(kind === 'key' && { keyName: 'root' }) })),
+    )
+  },
+)
+
+it.for(['library', 'key'] as const)(
+  "W21: a %s can name who has ended agents' subscriptions",
+  async (kind) => {
+    const caller = kind === 'key' ? checkedClient(world.db) : store
+    const user = 'Kim (u_42)'
+    const ends = [
+      (key: string) => caller.keys.update(key, { scopes: ['manage'] }, { user }),
+      (key: string) => caller.keys.revoke(key, { user }),
+      () => caller.stream('agents').openToAgents(false, { user }),
+    ]
+    for (const end of ends) {
+      const key = await store.keys.create({ name: 'agent', scopes: ['read'] })
+      await caller.stream('agents').openToAgents(true, { user })
+      const { id } = await store.webhooks.create({ stream: 'agents', url })
+      await world.sql(`update millrace.webhooks set owner = $1, format = 'mcp' where id = $2`, [key.id, id])
+      await end(key.id)
+      expect((await eventsOf(id)).at(-1)).toMatchObject({
+        type: 'webhook.deleted',
+        data: { by: { name: user } },
+      })
+    }
+  },
+)
+
+it("W21: a customer's key, a link and a login can't name a user, and a bad name changes nothing", async () => {
+  const tenant = 'hooli'
+  const { id } = await store.webhooks.create({ stream, tenant, url })
+  const { key } = await store.keys.create({
+    name: 'n',
+    scopes: ['read', 'manage'],
+    tenant,
+    streams: [stream],
+  })
+  const link = await clientOf(rootKey).createPortalLink({ tenant, stream, user: 'Kim' })
+  const details = { field: 'user' }
+  const callers = [clientOf(key), clientOf(link.url.split('#token=')[1]), clientOf()]
+  for (const { webhooks } of callers)
+    await expect(webhooks.pause(id, { user: 'Sam' })).rejects.toMatchObject({ code: 'FORBIDDEN', details })
+  for (const { webhooks } of [store, clientOf(rootKey)])
+    for (const user of ['', 'a\r\nb', '\0', 'x'.repeat(129), '\ud800', 42, { name: 'Kim' }] as string[])
+      await expect(webhooks.pause(id, { user })).rejects.toMatchObject({ code: 'INVALID_INPUT', details })
+  for (const query of ['user=Zo%EB', 'user=a&user=b']) {
+    const response = await call(createApp(), `/v1/webhooks/${id}/pause?${query}`, {})
+    expect(await response.json()).toMatchObject({ code: 'INVALID_INPUT' })
+  }
+  expect(await eventsOf(id)).toHaveLength(1)
+
+  for (const { webhooks } of [...callers, store]) await webhooks.rotateSecret(id, { user: null })
+  const names = (await store.webhooks.history(id)).map(({ by }) => by.name)
+  expect(names).toEqual([null, null, 'Kim', 'n', null])
 })
 
 it("W21: an operator can't give a customer a webhook on the stream, whose deliveries would show these names", async () => {

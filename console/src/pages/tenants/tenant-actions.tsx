@@ -1,6 +1,6 @@
 import type { ButtonProps } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
-import type { ComponentProps } from 'react'
+import type { ComponentProps, ReactNode } from 'react'
 import { client } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
@@ -48,6 +48,23 @@ export function Resumption({ name, ...button }: { name: string; children: string
       done={`Deliveries to ${name} have resumed.`}
       {...button}
     />
+  )
+}
+
+/** Ends a customer's portal links and tokens. */
+export function LinkRevocation({ name }: { name: string }): ReactNode {
+  return (
+    <TenantAction
+      run={() => client.tenants.revokeLinks(name)}
+      done={`The links and tokens of ${name} are revoked.`}
+      ask={{
+        title: `Revoke the links of ${name}?`,
+        body: 'Its portal links and tokens stop working within 10 seconds. Its API keys and webhooks stay, and new links work.',
+        confirm: 'Revoke',
+      }}
+    >
+      Revoke links
+    </TenantAction>
   )
 }
 

@@ -17,7 +17,7 @@ import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
 import { OpenPortal } from '../webhooks/open-portal.tsx'
 import { EditTenant } from './edit-tenant.tsx'
-import { Erasure, Suspension } from './tenant-actions.tsx'
+import { Erasure, LinkRevocation, Suspension } from './tenant-actions.tsx'
 import { TenantEvents } from './tenant-events.tsx'
 import { mostCounted, TenantState } from './tenants.tsx'
 
@@ -47,6 +47,7 @@ export function TenantPage(): ReactNode {
       {mayRead && <OpenPortal tenant={tenant} stream={stream} />}
       {found.data !== undefined && <EditTenant name={tenant} tenant={found.data} />}
       <Suspension name={tenant} isSuspended={Boolean(found.data?.suspendedAt)} size="xs" />
+      <LinkRevocation name={tenant} />
       <Erasure name={tenant} />
     </>
   )

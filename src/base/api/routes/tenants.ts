@@ -59,4 +59,14 @@ export const tenantRoutes = {
     optional: true,
     answers: ok(named('Tenant')),
   },
+  'POST /v1/tenants/:tenant/revoke-links': {
+    summary: "End a tenant's portal links and tokens",
+    scopes: ['manage'],
+    callers: ['keys'],
+    wakes: 'nothing',
+    repeat: 'acts again',
+    body: nothing,
+    optional: true,
+    answers: ok(named('Tenant')),
+  },
 } satisfies Routes

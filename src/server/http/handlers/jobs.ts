@@ -25,9 +25,11 @@ import { pushRun, type RunAnswer } from '../push-run.ts'
 import { integer, pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handlers } from '../resource.ts'
-import { isRunOf } from '../run-binding.ts'
+import { isRevoked, isRunOf } from '../run-binding.ts'
 import { jsonText } from '../verbatim.ts'
 import type { RouteContext } from '../route-context.ts'
+import { unauthorized } from '../auth.ts'
+import type { RunWithOutput } from '../../../work/steps/get-run.ts'
 
 export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
   const { db, rootKey, ports } = options
@@ -118,8 +120,14 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     async 'GET /v1/run'(c, query) {
       const token = c.caller.grant.token!
       const { job, id, showError } = token.run!
+      let hasEnded = false
+      function accepts(run: RunWithOutput): boolean {
+        if (!isRunOf(token, run)) return false
+        hasEnded = isRevoked(token, run)
+        return !hasEnded
+      }
       async function read(after: number | undefined): Promise<RunAnswer | undefined> {
-        const found = await readLive({ job, id, after, accepts: (run) => isRunOf(token, run) })
+        const found = await readLive({ job, id, after, accepts })
         if (found === undefined) return undefined
         const { state, result = null, progress, children, error, endedAt, output } = found
         return {
@@ -132,7 +140,8 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
           output,
         }
       }
-      const first = (await read(integer(query, 'after', 0, maxPosition))) ?? noRun()
+      const first = await read(integer(query, 'after', 0, maxPosition))
+      if (first === undefined) return hasEnded ? unauthorized(true, options) : noRun()
       return pushRun(c, options, { id, first, read }) ?? c.json(first)
     },
   }

@@ -5,6 +5,7 @@ import { tenantBody, type Tenant } from '../../../base/api/tenant.ts'
 import { putTenant, resumeTenant, suspendTenant } from '../../../admin/tenants/change-tenant.ts'
 import { eraseTenant } from '../../../admin/tenants/erase-tenant.ts'
 import { getTenant, listTenants } from '../../../admin/tenants/read-tenants.ts'
+import { revokeLinks } from '../../../admin/tenants/revoke-links.ts'
 import { readOptionalObject } from '../body.ts'
 import type { Gate } from '../auth.ts'
 import type { AppOptions } from '../context.ts'
@@ -24,6 +25,7 @@ export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof
       suspendTenant(db, tenant, { clock: ports.clock, by }),
     ),
     'POST /v1/tenants/:tenant/resume': act((tenant, by) => resumeTenant(db, tenant, { by })),
+    'POST /v1/tenants/:tenant/revoke-links': act((tenant) => revokeLinks(db, tenant).finally(gate.forget)),
   }
 }
 

@@ -54,7 +54,11 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
     if (view.tenant !== null && view.isPortal && !requestOf(db)?.first)
       input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
     const most = view.tenant === null ? undefined : maxOfCustomer
-    const created = await createWebhook(db, input, rules, { most, by: actorWithUser(c), linkTypes: view.types })
+    const created = await createWebhook(db, input, rules, {
+      most,
+      by: actorWithUser(c),
+      linkTypes: view.types,
+    })
     changed(options, { id: created.id, change: 'created' })
     return c.json(shownWebhook(view, created), 201)
   }

@@ -101,6 +101,10 @@ const ofServices = (of): Record<string, Case> => ({
   ],
   // the other cases still need acme and its links
   'tenants.suspend': ['finds', (shop, { fields }) => of(shop).tenants.suspend(fields.tenant && 'initech')],
+  'tenants.revokeLinks': [
+    'finds',
+    (shop, { fields }) => of(shop).tenants.revokeLinks(fields.tenant && 'initech'),
+  ],
   'tenants.resume': ['finds', (shop, { fields }) => of(shop).tenants.resume(fields.tenant)],
   'tenants.erase': ['finds', (shop, { fields }) => of(shop).tenants.erase(fields.tenant && 'umbrella')],
 })

@@ -61,6 +61,7 @@ export const routeCases: Record<string, RouteCase> = {
   'GET /v1/tenants/:tenant': ['finds'],
   'PUT /v1/tenants/:tenant': ['finds', () => ({ body: () => ({ maxWebhooks: 1000 }) })],
   'POST /v1/tenants/:tenant/suspend': ['finds', inPlaceOfAcme('initech')],
+  'POST /v1/tenants/:tenant/revoke-links': ['finds', inPlaceOfAcme('initech')],
   'POST /v1/tenants/:tenant/resume': ['finds'],
   'DELETE /v1/tenants/:tenant': ['finds', inPlaceOfAcme('umbrella')],
   'POST /v1/tokens': ['grants', (_, { stream }) => beside({ stream })],

@@ -56,7 +56,7 @@ const ofTenants = operationsOf<Hook>('tenants', storeCalls.tenants.calls, {
   suspend: ({ tenant }, { tx }, { store }) => store.tenants.suspend(tenant!, { tx }),
   resume: ({ tenant }, { tx }, { store }) => store.tenants.resume(tenant!, { tx }),
   // an erasure begins like `suspend`, and takes no transaction
-  ...leftAlone('list', 'get', 'put', 'erase'),
+  ...leftAlone('list', 'get', 'put', 'revokeLinks', 'erase'),
 })
 
 const ofWorkers: Operation<Hook>[] = [

@@ -17,7 +17,7 @@ export function commonParameters(route: string): Helps {
   return {
     '?cursor': 'the `next` of the previous page',
     '?user':
-      "who asks for the change: up to 128 characters. [The history](../webhooks/settings-page.md#name-the-user) shows it, also to the customer. Only an API key without a tenant can set it",
+      'who asks for the change: up to 128 characters. [The history](../webhooks/settings-page.md#name-the-user) shows it, also to the customer. Only an API key without a tenant can set it',
     ...(route.includes('/:run') && { '?tenant': 'return 404 unless the run belongs to this tenant' }),
   }
 }

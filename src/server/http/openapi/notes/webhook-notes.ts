@@ -104,12 +104,15 @@ export const webhookNotes = {
       'you called the API, or with `MILLRACE_PUBLIC_URL`.',
   ],
   'GET /v1/tenants': [
-    'Lists the tenants that have a webhook or an API key, and those that you have created or suspended. ' +
+    'Lists the tenants that have a webhook or an API key, and those that you have created or suspended, or whose links you have revoked. ' +
       "A tenant that only has events isn't listed. Counts go up to 1,000. `failing` counts the webhooks " +
       'that `GET /v1/webhooks?failing=true` finds.',
   ],
   'POST /v1/tenants/:tenant/suspend': [
     'This also stops test events. The webhooks show `suspended: true`, and keep their own `state`.',
+  ],
+  'POST /v1/tenants/:tenant/revoke-links': [
+    "This includes the tokens of the tenant's runs. All servers refuse them within 10 seconds. API keys and webhooks stay, and later links work.",
   ],
   'DELETE /v1/tenants/:tenant': [
     'Erases its events in all streams, its webhooks with their secrets, deliveries and attempts, and ' +
