@@ -86,7 +86,7 @@ describe('the keys of many pages', () => {
       await revokeKey(open().db, id)
       await pass(7_000)
       expect(await known.lookUp(hash)).not.toBeNull()
-      const end = vi.fn()
+      const end = vi.fn<() => void>()
       const leave = watch(hash, end)
       await pass(3_000)
       leave()
