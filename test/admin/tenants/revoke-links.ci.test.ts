@@ -56,7 +56,7 @@ async function accessOf({ app, orders, upload }: ReturnType<typeof createServer>
   return { tokens, key: ['/v1/webhooks', key] as Access, run }
 }
 
-it("H8: ends every kind of a tenant's tokens and nothing else, and later ones work", async () => {
+it("H9: ends every kind of a tenant's tokens and nothing else, and later ones work", async () => {
   const server = createServer()
   const { app, orders, upload } = server
   const [acme, globex] = [await accessOf(server, 'acme'), await accessOf(server, 'globex')]
@@ -83,7 +83,7 @@ it("H8: ends every kind of a tenant's tokens and nothing else, and later ones wo
   })
 })
 
-it('H8: ends the open requests of another server when its transaction commits, and none after a rollback', async () => {
+it('H9: ends the open requests of another server when its transaction commits, and none after a rollback', async () => {
   const [server, other] = [createServer(), createServer()]
   const { tokens } = await accessOf(server, 'initech')
   await other.app.start({ jobs: [] })

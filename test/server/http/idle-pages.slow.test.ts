@@ -73,7 +73,7 @@ describe('the keys of many pages', () => {
   })
 
   it.for(['with', 'without'])(
-    'H8: end a request within ten seconds of a revocation that the cache has hidden from it, %s wakes',
+    'H9: end a request within ten seconds of a revocation that the cache has hidden from it, %s wakes',
     async (wakes) => {
       const { db, clock, pass } = setUp()
       const { id, hash } = (await createKeys(1))[0]!
