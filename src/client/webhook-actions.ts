@@ -1,6 +1,7 @@
 import type {
   ChallengeOutcome,
   DeliveredEvent,
+  DeliveryReceipt,
   EventDelivery,
   RotatedSecret,
   SignedRequest,
@@ -21,7 +22,15 @@ import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, ChangeOptions, CreateOptions, Webhook } from './types.ts'
 
-export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
+export type {
+  DeliveredEvent,
+  DeliveryReceipt,
+  EventDelivery,
+  RotatedSecret,
+  TestOutcome,
+  WebhookAttempt,
+  WebhookDelivery,
+}
 
 /** Options of the two lists. */
 interface RangeOptions<Cursor> extends CallOptions {

@@ -17,13 +17,13 @@ REVOKE ALL ON FUNCTION "millrace"."guard_sequences"() FROM PUBLIC;
 
 -- tells the migrator which locks the block below needs
 LOCK TABLE "millrace"."locks", "millrace"."deployments", "millrace"."streams", "millrace"."queues", "millrace"."fan_outs",
-  "millrace"."attempts", "millrace"."successes", "millrace"."backlog" IN SHARE ROW EXCLUSIVE MODE;
+  "millrace"."attempts", "millrace"."successes", "millrace"."delivery_receipts", "millrace"."backlog" IN SHARE ROW EXCLUSIVE MODE;
 
 DO $do$
 DECLARE
   v_table text;
 BEGIN
-  FOREACH v_table IN ARRAY '{locks,deployments,streams,queues,fan_outs,attempts,successes,backlog}'::text[] LOOP
+  FOREACH v_table IN ARRAY '{locks,deployments,streams,queues,fan_outs,attempts,successes,delivery_receipts,backlog}'::text[] LOOP
     EXECUTE pg_catalog.format($trigger$
       CREATE OR REPLACE TRIGGER continue_sequences BEFORE INSERT ON "millrace".%I FOR EACH STATEMENT
         WHEN (pg_catalog.current_setting(%L, true) IS DISTINCT FROM 'continued')

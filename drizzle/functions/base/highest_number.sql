@@ -16,7 +16,12 @@ BEGIN
       -- With many quiet customers, reading the whole log costs less than a search for each. A page has about 20 webhooks.
       CASE WHEN pg_relation_size('"millrace"."successes"') < 20 * pg_relation_size('"millrace"."webhooks"')
         THEN (SELECT max(s.id) FROM "millrace"."successes" s)
-        ELSE (SELECT max((SELECT max(s.id) FROM "millrace"."successes" s WHERE s.webhook_id = w.id)) FROM "millrace"."webhooks" w) END)
+        ELSE (SELECT max((SELECT max(s.id) FROM "millrace"."successes" s WHERE s.webhook_id = w.id)) FROM "millrace"."webhooks" w) END,
+      CASE WHEN pg_relation_size('"millrace"."delivery_receipts"') < 20 * pg_relation_size('"millrace"."webhooks"')
+        THEN (SELECT max(r.id) FROM "millrace"."delivery_receipts" r)
+        ELSE (SELECT max((SELECT max(r.id) FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = w.id
+            AND r.at = (SELECT max(n.at) FROM "millrace"."delivery_receipts" n WHERE n.webhook_id = w.id) GROUP BY r.at))
+          FROM "millrace"."webhooks" w) END)
     WHEN 'fan_outs_id_seq' THEN (SELECT max(f.id) FROM "millrace"."fan_outs" f)
     WHEN 'backlog_id_seq' THEN (SELECT max(b.id) FROM "millrace"."backlog" b)
     WHEN 'streams_id_seq' THEN (SELECT max(s.id) FROM "millrace"."streams" s)

@@ -17,6 +17,8 @@ BEGIN
       SELECT t.o_position, t.o_removed INTO v_position, o_removed FROM "millrace"."tidy_deliveries"(v_scan.position, p_limit) t;
     ELSIF v_scan.name = 'failed events' THEN
       v_position := CASE WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;
+    ELSIF v_scan.name = 'receipts' THEN
+      v_position := "millrace"."tidy_receipts"(v_scan.position, p_limit);
     ELSIF v_scan.name = 'readers' THEN
       v_position := "millrace"."forget_readers"(v_scan.position, p_limit);
     ELSE

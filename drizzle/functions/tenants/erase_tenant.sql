@@ -65,6 +65,11 @@ BEGIN
     WHERE s.webhook_id = old.webhook_id AND s.id = old.id;
   GET DIAGNOSTICS v_rows = ROW_COUNT;
   v_more := v_more OR v_rows >= p_rows;
+  DELETE FROM "millrace"."delivery_receipts" r WHERE r.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."delivery_receipts" o WHERE o.webhook_id = ANY (v_ids)
+      ORDER BY o.webhook_id, o.bin, o.id LIMIT p_rows FOR UPDATE));
+  GET DIAGNOSTICS v_rows = ROW_COUNT;
+  v_more := v_more OR v_rows >= p_rows;
   -- also the requests with its events to webhooks for all customers
   DELETE FROM "millrace"."sent_requests" r WHERE r.ctid = ANY (ARRAY(
     SELECT o.ctid FROM "millrace"."sent_requests" o WHERE o.webhook_id = ANY (v_ids)

@@ -13,6 +13,7 @@ DECLARE
   v_freed_units text[];
 BEGIN
   DELETE FROM "millrace"."attempts" a WHERE a.webhook_id = ANY (v_ids) AND a."offset" = ANY (p_offsets);
+  PERFORM "millrace"."erase_receipts"(v_ids, p_offsets);
   DELETE FROM "millrace"."sent_requests" r WHERE r.webhook_id = ANY (v_ids) AND r."offset" = ANY (p_offsets);
   v_ids := ARRAY(
     SELECT w.id FROM "millrace"."webhooks" w

@@ -4,7 +4,8 @@
 -- an entry for each attempt, and p_skipped_ids and p_skipped_offsets for each event that was skipped. p_answers may be empty. The
 -- other webhooks are still locked from that function.
 --
--- As many requests of a webhook are kept as attempts. Older ones are deleted here now and then, as in write_successes.
+-- A webhook keeps the requests of its newest 1,000 deliveries that succeeded at once, and of 10,000 other attempts. Older ones are deleted
+-- here now and then: the more a flush adds, the more likely.
 CREATE OR REPLACE FUNCTION "millrace"."keep_requests"(
   p_busy text,
   p_lost text,

@@ -1,6 +1,6 @@
--- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log and leases. Publishes
+-- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log, receipts and leases. Publishes
 -- operational events, such as a disabled webhook. The arrays p_ids to p_versions, p_success_counts and p_successes
--- have an entry for each webhook; write_webhooks and write_successes explain them. The lease token guards each
+-- have an entry for each webhook; write_webhooks and write_receipts explain them. The lease token guards each
 -- webhook's part, so a worker that lost its lease changes nothing. The results are JSON: nothing was written for
 -- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
 -- others, o_news has their state if it is news to the caller. p_worker is the caller's name, for the attempt log.
@@ -97,8 +97,9 @@ BEGIN
     PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_succeeded, p_flags, p_rows, p_log);
     PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
-  IF p_success_counts IS NOT NULL THEN
-    PERFORM "millrace"."write_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
+  IF p_success_counts IS NOT NULL OR p_log IS NOT NULL THEN
+    PERFORM "millrace"."write_receipts"(
+      p_ids, p_versions, p_success_counts, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
   END IF;
   v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,

@@ -27,7 +27,7 @@ interface Suspects {
 type Words = [why: string, advice: string]
 
 const ofDelivery =
-  /^(webhook.*|deliver.*|attempts|successes|sent_requests|skipped_events|failed_events|backlog|events)$/
+  /^(webhook.*|deliver.*|attempts|successes|former_urls|sent_requests|skipped_events|failed_events|backlog|events)$/
 const ofRuns =
   /^(messages|dead_letters|run.*|steps|job_.*|dedupe_.*|fan_out.*|queue.*|un.*|cancellations|blocked_priorities|offsets)$/
 

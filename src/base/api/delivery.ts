@@ -1,6 +1,7 @@
 import {
   boolean,
   integer,
+  list,
   object,
   oneOf,
   orNull,
@@ -24,6 +25,17 @@ export const deliveryStates = ['delivered', 'retrying', 'waiting', 'dead', 'skip
 /** One of {@link deliveryStates}. */
 export type DeliveryState = (typeof deliveryStates)[number]
 
+/** The record of a request that was answered with a 2xx. It lasts as long as its event. */
+export interface DeliveryReceipt {
+  /** When the response arrived; ISO 8601, UTC. */
+  at: string
+  status: number
+  /** The number of the attempt, from 1. A resend counts from 1 again. */
+  attempt: number
+  /** The webhook's `url` at that time. */
+  url: string
+}
+
 /** The delivery of one event to one webhook. */
 export interface WebhookDelivery {
   offset: number
@@ -36,6 +48,8 @@ export interface WebhookDelivery {
   publishedAt: string | null
   /** What has gone wrong so far; null: nothing, or it is resolved. */
   trouble: DeliveryTrouble | null
+  /** Each time that the event has arrived, oldest first. A resend adds one. Empty if the event was trimmed, or if a release without receipts delivered it. */
+  receipts: DeliveryReceipt[]
   /** How many attempts it has had, if one has failed; otherwise 0. After its success, it's 0 again once the webhook has logged 1,000 more failures and retries. */
   attempts: number
 }
@@ -73,6 +87,7 @@ export interface DeliveryTrouble {
 /** The delivery of an event to one webhook. */
 export interface EventDelivery extends WebhookDelivery {
   webhookId: string
+  /** If the event is delivered, the URL of its last receipt. Otherwise, or without a receipt, the webhook's current URL. */
   url: string
 }
 
@@ -191,6 +206,9 @@ export const webhookDelivery = {
       'formatError?': text,
       updatedAt: time,
     }),
+  ),
+  receipts: list(
+    object({ at: time, status: integer, attempt: integer, url: text } satisfies Fields<DeliveryReceipt>),
   ),
   attempts: integer,
 } satisfies Fields<WebhookDelivery>

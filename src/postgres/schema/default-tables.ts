@@ -32,6 +32,8 @@ export const {
   savedDeliveries,
   attempts,
   successes,
+  deliveryReceipts,
+  formerUrls,
   sentRequests,
   skippedEvents,
   webhookChanges,

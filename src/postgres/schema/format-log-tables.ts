@@ -13,13 +13,13 @@ export function formatLogTables(schema: PgSchema, { webhooks }: ReturnType<typeo
 
   /**
    * A row for each attempt. With `logAnswers`, each that succeeds at once has one in a built-in format too. It is kept as
-   * long as the attempt.
+   * long as the attempt, but at most 7 days if that succeeded at once.
    */
   const sentRequests = schema.table(
     'sent_requests',
     {
       webhookId: webhookId(),
-      /** The attempt is in `successes`, not in `attempts`. */
+      /** The attempt is in `delivery_receipts`, not in `attempts`. */
       atOnce: boolean('at_once').notNull(),
       /** When the flush began that logged the attempt. After a redrive, only this tells attempts apart. */
       at: timestamptz('at').notNull(),
@@ -29,7 +29,7 @@ export function formatLogTables(schema: PgSchema, { webhooks }: ReturnType<typeo
       tenant: text('tenant'),
       /** A `SentRequest` as JSON; null: the attempt failed before there was a request, or its format is built in. */
       request: text('request'),
-      /** For `logAnswers`: the body of the response, as a JSON string. In `successes`, an erasure couldn't find it. */
+      /** For `logAnswers`: the body of the response, as a JSON string. */
       answer: text('answer'),
     },
     (t) => [

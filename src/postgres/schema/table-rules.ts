@@ -76,6 +76,8 @@ export const tableRules: Record<TableKey, TableRule> = {
   savedDeliveries: { adopt: 'keep', erase: 'delete' },
   attempts: { adopt: 'keep', erase: 'delete' },
   successes: { adopt: 'keep', erase: 'delete' },
+  deliveryReceipts: { adopt: 'keep', erase: 'delete' },
+  formerUrls: { adopt: 'keep', erase: 'delete' },
   sentRequests: { adopt: 'keep', erase: 'delete' },
   skippedEvents: { adopt: 'keep', erase: 'delete' },
   webhookChanges: { adopt: 'keep', erase: 'delete' },

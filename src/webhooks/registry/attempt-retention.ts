@@ -7,10 +7,7 @@ import { takeTurns } from '../../base/ports/take-turns.ts'
 
 /** The attempt log is for investigating last week's problems. It isn't an archive. */
 const maxAgeDays = 30
-/**
- * Attempts that succeeded at once are less interesting. The function that writes them also limits how many are kept
- * per webhook.
- */
+/** For the requests and answers of deliveries that succeeded at once, and for the successes that have no receipt. */
 const maxSuccessAgeDays = 7
 const maxCountAgeDays = 2
 /** The maximum number of attempts kept per webhook: enough for several days of constant failures. */
@@ -31,8 +28,8 @@ export interface AttemptRetentionOptions {
 }
 
 /**
- * Deletes, in small steps: attempts that are older than 30 days, or beyond the newest 10,000 of a webhook; attempts
- * that succeeded at once more than 7 days ago; the requests of those attempts; skips of trimmed events; counts that are older than 2 days; and subscriptions of agents that
+ * Deletes, in small steps: attempts that are older than 30 days, or beyond the newest 10,000 of a webhook; their
+ * requests; the requests of successes, and successes without a receipt, after 7 days; skips of trimmed events; counts that are older than 2 days; and subscriptions of agents that
  * ended a day ago. Several workers can run it at
  * once. It deletes nothing in a database of another environment (W7). Returns how many rows it deleted.
  */

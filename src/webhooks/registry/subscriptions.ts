@@ -81,7 +81,7 @@ export async function readSubscriber(
 }
 
 function subscriptionJson(db: Db): SQL {
-  const { webhookSecrets, deliveries, successes, events } = db.tables
+  const { webhookSecrets, deliveries, deliveryReceipts, successes, events } = db.tables
   const open = (what: SQL): SQL => sql`(select ${what} from ${deliveries} d
       where d.webhook_id = w.id and d.state <> 'dead' order by d."offset" limit 1)`
   const passed = sql`coalesce(${open(sql`d."offset" - 1`)}, w."offset")`
@@ -94,7 +94,8 @@ function subscriptionJson(db: Db): SQL {
         where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > clock_timestamp())),
       'auth', w.sealed_auth, 'failingSince', ${isoText(failingSince())},
       'lastDeliveryAt', ${isoText(
-        sql`(select s.at from ${successes} s where s.webhook_id = w.id order by s.id desc limit 1)`,
+        sql`greatest((select r.at from ${deliveryReceipts} r where r.webhook_id = w.id order by r.at desc limit 1),
+          (select s.at from ${successes} s where s.webhook_id = w.id order by s.id desc limit 1))`,
       )},
       'lastStatus', ${open(sql`d.last_status`)}, 'lastError', ${open(sql`d.last_error`)})`
 }

@@ -173,6 +173,10 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['SELECT', 'offsets', 'offset', 'SELECT (seek_id)', 'offsets'],
     ['UPDATE', 'offsets', 'offset', 'UPDATE (seek_id)', 'offsets'],
   ],
+  '0107_receipts': [
+    ['SELECT', 'webhooks', 'url', 'SELECT', 'former_urls'],
+    ['UPDATE', 'webhooks', 'url', 'INSERT', 'former_urls'],
+  ],
 }
 
 function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {
@@ -274,6 +278,15 @@ const needsOf: Record<string, Needs> = {
   },
   '0115_settle_webhook': { 'EXECUTE wake_webhook': { events_after: 'EXECUTE' } },
   '0106_lose_nothing': { 'INSERT horizon_marks': { workers: 'SELECT', deployments: 'SELECT' } },
+  // `event_receipts` shows URLs, so a grant on `event_deliveries` doesn't stand for it
+  '0107_receipts': {
+    'INSERT successes': { delivery_receipts: all },
+    'SELECT successes': { delivery_receipts: 'SELECT' },
+    'SELECT attempts': { delivery_receipts: 'SELECT' },
+    'SELECT webhooks': { former_urls: 'SELECT' },
+    'UPDATE webhooks': { former_urls: 'INSERT' },
+    'UPDATE scans': { delivery_receipts: 'SELECT, UPDATE, DELETE', former_urls: 'UPDATE, DELETE' },
+  },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

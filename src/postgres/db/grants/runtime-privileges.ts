@@ -53,6 +53,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   savedDeliveries: all,
   attempts: all,
   successes: all,
+  deliveryReceipts: all,
+  formerUrls: all,
   sentRequests: all,
   skippedEvents: all,
   // deleted with their events, by functions that run with their owner's privileges
@@ -100,7 +102,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
 export const sequencePrivileges: Record<string, 'SELECT' | 'USAGE'> = {
   // readers only read it; append takes numbers from it
   event_offset: 'SELECT',
-  // write_successes takes numbers from it for another table
+  // write_receipts takes numbers from it for another table
   attempts_id_seq: 'USAGE',
   // send_messages takes the ids before it inserts the rows
   messages_id_seq: 'USAGE',

@@ -1,15 +1,13 @@
 import type { SendResult } from '../../sending/sender.ts'
 import type { SuccessRow } from './write-outcomes.ts'
 
-/** The maximum number of logged successes per webhook. */
-const most = 1_000
 /**
  * Offset, status, duration, and when it ended by the monotonic clock. Plain numbers, because there are thousands.
  */
 const width = 4
 
 /**
- * Deliveries of a webhook that succeeded on the first attempt and aren't logged yet. Keeps the newest thousand.
+ * Deliveries of a webhook that succeeded on the first attempt and have no receipt yet.
  */
 export class Successes {
   #pending: number[] = []
@@ -17,8 +15,6 @@ export class Successes {
 
   add(offset: number, { status, durationMs }: SendResult & { kind: 'answer' }, now: number): void {
     this.#pending.push(offset, status, Math.round(durationMs), now)
-    // only now and then, not for each one
-    if (this.#pending.length >= 2 * most * width) this.#pending.splice(0, most * width)
   }
 
   get isEmpty(): boolean {
@@ -31,9 +27,9 @@ export class Successes {
    * @param hasAnswers marks the entries, so that no other delivery of the same event shows their answers
    */
   take(now: number, hasAnswers: boolean = false): SuccessRow | null {
-    const taken = (this.#flying = this.#pending.slice(-most * width))
-    if (taken.length === 0) return null
+    const taken = (this.#flying = this.#pending)
     this.#pending = []
+    if (taken.length === 0) return null
     const end = hasAnswers ? ',1]' : ']'
     let entries = '['
     for (let at = 0; at < taken.length; at += width) {

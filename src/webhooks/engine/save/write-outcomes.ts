@@ -48,10 +48,10 @@ export interface WebhookOutcomes {
   formatRows?: FormatRows | undefined
 }
 
-/** A row in the log of successes. */
+/** The receipts of deliveries that succeeded at once. */
 export interface SuccessRow {
   count: number
-  /** JSON, as described in src/postgres/schema/webhook-tables.ts. */
+  /** JSON, as described in src/postgres/schema/receipt-tables.ts. */
   entries: string
 }
 

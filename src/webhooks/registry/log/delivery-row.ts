@@ -1,7 +1,8 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { DeliveryTrouble, WebhookDelivery } from '../../../base/api/delivery.ts'
+import type { DeliveryReceipt, DeliveryTrouble, WebhookDelivery } from '../../../base/api/delivery.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import type { Db } from '../../../postgres/db/port.ts'
+import { qualified } from '../../../postgres/db/run.ts'
 import type { SeenEvent } from './delivery-fate.ts'
 import type { Fate } from './read-fates.ts'
 
@@ -31,17 +32,26 @@ export function successfulRetries(db: Db, webhookId: SQL, offsets: SQL): SQL {
     where a.outcome = 'delivered' and a.attempt > 1 and a."offset" = any (${offsets}) order by a.id desc`
 }
 
+/** An SQL expression for the {@link DeliveryReceipt}s of an event that exists, at one webhook. */
+export function receiptsOf(db: Db, webhookId: SQL, offset: SQL): SQL {
+  return sql`(select coalesce(json_agg(json_build_object(
+      'at', ${isoText(sql`r.o_at`)}, 'status', r.o_status, 'attempt', r.o_attempt, 'url', r.o_url)), '[]')
+    from ${qualified(db, 'receipts_of')}(${webhookId}, ${offset}) r)`
+}
+
 /**
- * The fields of a delivery that come from its row.
+ * The fields of a delivery that come from its row and its receipts.
  *
  * @param loggedAttempts from {@link successfulRetries}
  */
 export function fieldsOfRow(
   row: DeliveryRow | null,
+  receipts: DeliveryReceipt[],
   loggedAttempts?: number | null,
 ): Omit<WebhookDelivery, keyof Fate> {
   return {
     trouble: row && troubleOf(row),
+    receipts,
     attempts: row?.attempts ?? loggedAttempts ?? 0,
   }
 }

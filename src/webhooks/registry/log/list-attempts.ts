@@ -10,6 +10,14 @@ import { dateText } from '../../../base/errors/date-text.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { noWebhook } from '../get-webhook.ts'
 import { isWebhookId } from '../webhook-id.ts'
+import {
+  loggedSuccesses,
+  noSuccesses,
+  perRow,
+  successesBefore,
+  successesOf,
+  type SuccessWindow,
+} from './logged-successes.ts'
 import type { DeliveryReader } from './read-content.ts'
 import { hasShownType } from './shown-types.ts'
 
@@ -29,19 +37,12 @@ export interface AttemptListRange {
   until?: Date | undefined
 }
 
-/**
- * How many deliveries that succeeded at once are shown. About as many are kept; see
- * drizzle/functions/webhooks/write_successes.sql.
- */
-const keptSuccesses = 1_000
-/** The maximum number in one row. */
-const perRow = 1_000
 /** Time in microseconds, offset, number of the attempt. */
 const cursorPattern = /^(\d{1,16})\.(\d{1,16})\.(\d{1,9})$/
 
 /**
- * Lists the latest attempts of a webhook, newest first. One statement, which reads no more rows than retention
- * keeps.
+ * Lists the attempts of a webhook, newest first. One statement, which only reads a part of the receipts. So if most of those
+ * are hidden, a page can be short or empty and still have a `next`.
  *
  * A cursor has what the attempts are sorted by: the time, offset and number of the last one on the page. So it stays valid
  * when that attempt is deleted. The id would show a customer how many attempts others have.
@@ -60,7 +61,10 @@ export async function listAttempts(
     throw invalidInput('outcome', 'must be delivered, retry, dead or disabled')
   }
   if (!isWebhookId(id)) throw noWebhook()
-  const [row] = await runQuery<{ lines: string }>(
+  const place = placeOf(cursor)
+  const window = windowOf(db, range, place)
+  const since = range.since === undefined ? '-infinity' : dateText(range.since, 'since')
+  const [row] = await runQuery<{ lines: string; edge: string | null }>(
     db,
     sql`select (
         select coalesce(json_agg(json_build_object(
@@ -69,13 +73,16 @@ export async function listAttempts(
             'answer', case when a.is_answer_apart then ${kept(db, sql`r.answer`)}::json else to_json(a.answer) end,
             'early', a.early, 'worker', a.worker, 'request', ${kept(db, sql`r.request`)},
             'afterTakeover', ${isAfterTakeover(db)},
-            'atUs', (extract(epoch from a.at) * 1000000::numeric)::bigint) order by ${newestFirst}), '[]')
+            'atUs', ${microseconds(sql`a.at`)}) order by ${newestFirst}), '[]')
           from (
-            select * from (${logged(db)} union all ${successes(db)}) a
-            where ${isBefore(cursor)} ${conditions(range)}
-              and ${hasShownType(db, reader, sql`w.stream_id`, sql`a."offset"`)}
-            order by ${newestFirst} limit ${limit + 1}::integer) a)::text as lines
-      from ${db.tables.webhooks} w where w.id = ${id}::text`,
+            select * from (
+              select * from (${logged(db)} union all ${loggedSuccesses(db, window)}) a
+              where ${isBefore(place)} and a.at >= coalesce(page.edge, '-infinity') ${conditions(range)}
+              order by ${newestFirst} offset 0) a
+            where ${isVisible(db)} and ${hasShownType(db, reader, sql`w.stream_id`, sql`a."offset"`)}
+            order by ${newestFirst} limit ${limit + 1}::integer) a)::text as lines,
+        case when page.edge > ${since}::timestamptz then ${microseconds(sql`page.edge`)}::text end as edge
+      from ${db.tables.webhooks} w cross join lateral (select ${window.edge} as edge offset 0) page where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
   const lines = JSON.parse(row.lines) as Line[]
@@ -89,7 +96,7 @@ export async function listAttempts(
       ...(request !== null && { request: JSON.parse(request) as SentRequest }),
     }
   })
-  return { attempts, next }
+  return { attempts, next: next ?? (row.edge === null ? null : `${row.edge}.0.0`) }
 }
 
 type Line = Omit<WebhookAttempt, 'request' | 'early' | 'afterTakeover'> & {
@@ -103,14 +110,17 @@ type Line = Omit<WebhookAttempt, 'request' | 'early' | 'afterTakeover'> & {
  * Whether `a` is its event's first attempt since a takeover of webhook `w` that left the event in doubt; null: it isn't. See
  * drizzle/functions/webhooks/lease_webhooks.sql. Packed successes are searched as text, which is faster than unpacking them again.
  */
-function isAfterTakeover({ tables }: Db): SQL {
+function isAfterTakeover(db: Db): SQL {
+  const { tables } = db
+  const isBetween = sql`s.webhook_id = w.id and s.at > t.at and s.at < a.logged_at
+    and strpos(s.entries, concat('[', a."offset", ',')) > 0`
   return sql`(select true from jsonb_to_recordset(w.takeovers) as t (at timestamptz, offsets int8multirange)
     where t.at < a.logged_at and t.offsets @> a."offset"
       and (select true from ${tables.attempts} b
         where b.webhook_id = w.id and b."offset" = a."offset" and b.at > t.at and b.at < a.logged_at limit 1) is null
-      and (select true from ${tables.successes} s
-        where s.webhook_id = w.id and s.at > t.at and s.at < a.logged_at
-          and strpos(s.entries, concat('[', a."offset", ',')) > 0 limit 1) is null
+      and (select true from ${tables.deliveryReceipts} s
+        where ${isBetween} and s.attempt is null and ${successesOf(db, sql`a."offset"`).rows} limit 1) is null
+      and (select true from ${tables.successes} s where ${isBetween} limit 1) is null
     limit 1)`
 }
 
@@ -131,32 +141,55 @@ export function convertCursor(cursor: string, convert: (offset: number) => numbe
 /** A webhook never attempts an event twice at once, so no two attempts have the same place. */
 const newestFirst = sql`a.at desc, a."offset" desc, a.attempt desc`
 
+/** What a cursor stands for. */
+interface Place {
+  at: string
+  offset: string
+  attempt: string
+}
+
 /** @throws INVALID_INPUT */
-function isBefore(cursor: string): SQL {
-  if (cursor === '') return sql`true`
+function placeOf(cursor: string): Place | null {
+  if (cursor === '') return null
   const [, atUs, offset, attempt] = cursorPattern.exec(cursor) ?? []
-  if (atUs === undefined) throw invalidInput('cursor', 'must be the `next` of a page')
+  if (atUs === undefined || offset === undefined || attempt === undefined)
+    throw invalidInput('cursor', 'must be the `next` of a page')
   const ms = dateText(new Date(Math.floor(Number(atUs) / 1000)), 'cursor')
   const at = ms.replace('Z', `${atUs.slice(-3).padStart(3, '0')}Z`)
+  return { at, offset, attempt }
+}
+
+function isBefore(place: Place | null): SQL {
+  if (place === null) return sql`true`
+  const { at, offset, attempt } = place
   return sql`(a.at, a."offset", a.attempt) < (${at}::timestamptz, ${offset}::bigint, ${attempt}::integer)`
 }
 
 /** Failed attempts and retries of webhook `w`. Their ids leave gaps for those of successes. */
 function logged(db: Db): SQL {
   return sql`select a.id * ${perRow}::integer as id, a."offset", a.attempt, a.at, a.duration_ms, a.outcome, a.status,
-      a.error, a.answer, a.worker, false as at_once, a.at as logged_at, false as is_answer_apart, a.early
+      a.error, a.answer, a.worker, false as at_once, a.at as logged_at, false as is_answer_apart, a.early, false as is_receipt
     from ${db.tables.attempts} a where a.webhook_id = w.id`
 }
 
-function successes(db: Db): SQL {
-  return sql`select s.id * ${perRow}::integer + n.position - 1, (n.entry ->> 0)::bigint, 1,
-      s.at - (n.entry ->> 3)::double precision * interval '1 millisecond', (n.entry ->> 2)::integer, 'delivered',
-      (n.entry ->> 1)::integer, null, null, s.worker, true, s.at, n.entry ->> 4 is not null, null
-    from (
-      select s.id, s.at, s.entries, s.worker, sum(s.count) over (order by s.id desc) - s.count as newer
-      from ${db.tables.successes} s where s.webhook_id = w.id order by s.id desc limit ${keptSuccesses}::integer) s
-    cross join lateral json_array_elements(s.entries::json) with ordinality as n (entry, position)
-    where s.newer < ${keptSuccesses}::integer`
+function windowOf(
+  db: Db,
+  { outcome = 'delivered', offset, until }: AttemptListRange,
+  place: Place | null,
+): SuccessWindow {
+  if (outcome !== 'delivered') return noSuccesses
+  if (offset !== undefined) return successesOf(db, sql`${offset}::bigint`)
+  const end = until === undefined ? 'infinity' : dateText(until, 'until')
+  return successesBefore(db, sql`least(${place?.at ?? 'infinity'}::timestamptz, ${end}::timestamptz)`)
+}
+
+/** A receipt is only visible as long as its event, although the clean-up deletes it later (W26). */
+function isVisible({ tables }: Db): SQL {
+  return sql`(not a.is_receipt or (select true from ${tables.events} e where e.stream_id = w.stream_id and e."offset" = a."offset"))`
+}
+
+function microseconds(time: SQL): SQL {
+  return sql`(extract(epoch from ${time}) * 1000000::numeric)::bigint`
 }
 
 function conditions({ outcome, offset, since, until }: AttemptListRange): SQL {

@@ -1,5 +1,10 @@
 import { sql } from 'drizzle-orm'
-import { deliveryStates, type DeliveredEvent, type WebhookDelivery } from '../../../base/api/delivery.ts'
+import {
+  deliveryStates,
+  type DeliveredEvent,
+  type DeliveryReceipt,
+  type WebhookDelivery,
+} from '../../../base/api/delivery.ts'
 import { shortPage } from '../../../base/api/page-sizes.ts'
 import { bigintArray } from '../../../postgres/db/array-literal.ts'
 import type { Db, Executor } from '../../../postgres/db/port.ts'
@@ -9,7 +14,7 @@ import { invalidInput, MillraceError } from '../../../base/errors/millrace-error
 import { searchMatcher } from '../../../events/streams/key-search.ts'
 import { assertTypes, typeMatcher } from '../../../events/streams/type-filter.ts'
 import { offsetsIn } from '../../signing/message-id.ts'
-import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
+import { deliveryRow, fieldsOfRow, receiptsOf, successfulRetries, type DeliveryRow } from './delivery-row.ts'
 import { readContent, type DeliveryReader } from './read-content.ts'
 import { readFates, type FateRange, type SeenFate } from './read-fates.ts'
 import { isShownType } from './shown-types.ts'
@@ -30,7 +35,7 @@ export interface DeliveryListRange extends FateRange {
 
 /**
  * The states of a stream's events at one of its webhooks, newest first. With a filter, a page can be short or empty
- * and still have a `next`. Two statements; the second one is for failed deliveries. A `messageId` takes up to
+ * and still have a `next`. Two statements; the second one is for failed deliveries and receipts. A `messageId` takes up to
  * two more.
  *
  * @throws NOT_FOUND, INVALID_INPUT
@@ -128,18 +133,36 @@ async function findFate(
 async function withTrouble(db: Db, id: string, chosen: readonly SeenFate[]): Promise<WebhookDelivery[]> {
   if (chosen.length === 0) return []
   const offsets = bigintArray(chosen.map(({ offset }) => offset))
+  const existing = bigintArray(
+    chosen.flatMap(({ offset, publishedAt }) => (publishedAt === null ? [] : offset)),
+  )
   const rows = await runQuery<{ line: string }>(
     db,
     sql`select json_build_object('offset', d."offset", 'row', ${deliveryRow(db)})::text as line
       from ${db.tables.deliveries} d where d.webhook_id = ${id}::text and d."offset" = any (${offsets})
-      union all select to_json(r)::text from (${successfulRetries(db, sql`${id}::text`, offsets)}) r`,
+      union all select to_json(r)::text from (${successfulRetries(db, sql`${id}::text`, offsets)}) r
+      union all select json_build_object('offset', o, 'receipts', ${receiptsOf(db, sql`${id}::text`, sql`o`)})::text
+        from unnest(${existing}) o`,
   )
   const lines = rows.map(
-    ({ line }) => JSON.parse(line) as { offset: number; row?: DeliveryRow; attempt?: number },
+    ({ line }) =>
+      JSON.parse(line) as {
+        offset: number
+        row?: DeliveryRow
+        attempt?: number
+        receipts?: DeliveryReceipt[]
+      },
   )
   const stored = new Map(lines.filter(({ row }) => row).map(({ offset, row }) => [offset, row]))
+  const received = new Map(
+    lines.filter(({ receipts }) => receipts).map(({ offset, receipts }) => [offset, receipts]),
+  )
   return chosen.map(({ offset, state, messageId, type, key, publishedAt }) => ({
     ...{ offset, state, messageId, type, key, publishedAt },
-    ...fieldsOfRow(stored.get(offset) ?? null, lines.find((line) => line.offset === offset)?.attempt),
+    ...fieldsOfRow(
+      stored.get(offset) ?? null,
+      received.get(offset) ?? [],
+      lines.find((line) => line.offset === offset)?.attempt,
+    ),
   }))
 }

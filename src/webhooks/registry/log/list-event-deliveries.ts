@@ -10,7 +10,7 @@ import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import type { IdentifiedEvent } from '../../signing/message-id.ts'
 import { createFates, isSkipped, spanJson, type Standing } from './delivery-fate.ts'
 import { deliveryIds, eventIdentity, idScheme, type IdScheme } from './delivery-id.ts'
-import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
+import { deliveryRow, fieldsOfRow, receiptsOf, successfulRetries, type DeliveryRow } from './delivery-row.ts'
 import { noEvent } from './list-deliveries.ts'
 import type { Fate } from './read-fates.ts'
 import { isWebhookId } from '../webhook-id.ts'
@@ -63,6 +63,7 @@ export async function listEventDeliveries(
               'found', f.found, 'webhookId', w.id, 'url', w.url, 'offset', e."offset", 'type', e.type, 'key', e.key,
               'publishedAt', ${isoText(sql`e.published_at`)}, 'row', ${deliveryRow(db)},
               'attempt', (select r.attempt from (${successfulRetries(db, sql`w.id`, sql`array[e."offset"]`)}) r where d.state is null limit 1),
+              'receipts', ${receiptsOf(db, sql`w.id`, sql`e."offset"`)},
               'identity', ${eventIdentity()}, 'scheme', ${idScheme(db)}, 'isSkipped', ${isSkipped(db, sql`e."offset"`)},
               'standing', json_build_object('offset', w."offset", 'settled', w.settled, 'spans', (
                 select coalesce(json_agg(s.span), '[]') from (
@@ -81,7 +82,8 @@ export async function listEventDeliveries(
   return { deliveries: page.map((line) => toDelivery(line, row.data)), next }
 }
 
-interface Line extends Omit<Fate, 'state' | 'messageId'>, Pick<EventDelivery, 'webhookId' | 'url'> {
+interface Line
+  extends Omit<Fate, 'state' | 'messageId'>, Pick<EventDelivery, 'webhookId' | 'url' | 'receipts'> {
   /** How many webhooks there were before the page was shortened. */
   found: number
   identity: IdentifiedEvent
@@ -93,12 +95,13 @@ interface Line extends Omit<Fate, 'state' | 'messageId'>, Pick<EventDelivery, 'w
 }
 
 function toDelivery(read: Line, dataText: string): EventDelivery {
-  const { found: _, identity, scheme, standing, row, attempt, isSkipped, ...line } = read
+  const { found: _, identity, scheme, standing, row, attempt, receipts, isSkipped, ...line } = read
   const state = createFates(standing).of({ ...line, isSkipped, row: row?.state ?? null }, dataText)
   return {
     ...line,
+    url: (state === 'delivered' ? receipts.at(-1)?.url : undefined) ?? line.url,
     state,
     messageId: deliveryIds(scheme)(identity),
-    ...fieldsOfRow(row, attempt),
+    ...fieldsOfRow(row, receipts, attempt),
   }
 }
