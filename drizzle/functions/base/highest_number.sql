@@ -19,8 +19,8 @@ BEGIN
         ELSE (SELECT max((SELECT max(s.id) FROM "millrace"."successes" s WHERE s.webhook_id = w.id)) FROM "millrace"."webhooks" w) END,
       CASE WHEN pg_relation_size('"millrace"."delivery_receipts"') < 20 * pg_relation_size('"millrace"."webhooks"')
         THEN (SELECT max(r.id) FROM "millrace"."delivery_receipts" r)
-        ELSE (SELECT max((SELECT max(r.id) FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = w.id
-            AND r.at = (SELECT max(n.at) FROM "millrace"."delivery_receipts" n WHERE n.webhook_id = w.id) GROUP BY r.at))
+        ELSE (SELECT max((SELECT r.id FROM "millrace"."delivery_receipts" r
+            WHERE r.webhook_id = w.id AND r.count > 0 ORDER BY r.at DESC, r.id DESC LIMIT 1))
           FROM "millrace"."webhooks" w) END)
     WHEN 'fan_outs_id_seq' THEN (SELECT max(f.id) FROM "millrace"."fan_outs" f)
     WHEN 'backlog_id_seq' THEN (SELECT max(b.id) FROM "millrace"."backlog" b)

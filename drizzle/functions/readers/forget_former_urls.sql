@@ -15,7 +15,7 @@ BEGIN
         AND (u.lease_token = (SELECT w.lease_token FROM "millrace"."webhooks" w WHERE w.id = p_webhook_id)) IS NOT TRUE
         AND (
           SELECT r.version <= u.last_version FROM "millrace"."delivery_receipts" r
-            WHERE r.webhook_id = p_webhook_id AND r.at >= coalesce(previous.replaced_at - interval '1 hour', '-infinity')
+            WHERE r.webhook_id = p_webhook_id AND r.count > 0 AND r.at >= coalesce(previous.replaced_at - interval '1 hour', '-infinity')
               AND r.version > coalesce(previous.last_version, -1)
               AND (r.version <= u.last_version OR r.at > u.replaced_at + interval '1 hour')
             ORDER BY r.at LIMIT 1) IS NOT TRUE

@@ -18,7 +18,7 @@ BEGIN
       SELECT d.id, greatest(d.at, d.updated_at, d.slowed_until,
           (SELECT a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN d.id AND d.id
             ORDER BY a.webhook_id DESC, a.id DESC LIMIT 1),
-          (SELECT r.at FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = d.id ORDER BY r.at DESC LIMIT 1),
+          (SELECT r.at FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = d.id AND r.count > 0 ORDER BY r.at DESC LIMIT 1),
           (SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = d.id ORDER BY s.id DESC LIMIT 1)) AS since,
           d.stream_id, d.o_untried
         FROM due d WHERE d.at < p_before

@@ -8,7 +8,7 @@
 -- p_flags lists by id what is true of only a few webhooks:
 -- - saturated: as many deliveries are in trouble as allowed. troubled: it has an entry in p_rows or p_promote.
 -- - failed: its last attempt has failed. isInOutage: that was part of an outage. recovered: an outage has ended.
--- - changed: the caller knows that the webhook was changed.
+-- - changed: the caller knows that the webhook was changed. isRepeat: it repeats a flush that has failed.
 --
 -- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
 -- plan, and 0.3 ms to run.
@@ -98,6 +98,9 @@ BEGIN
     PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
   IF p_success_counts IS NOT NULL OR p_log IS NOT NULL THEN
+    IF p_flags IS NOT NULL THEN
+      PERFORM "millrace"."take_back_receipts"(p_ids, p_versions, p_flags, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
+    END IF;
     PERFORM "millrace"."write_receipts"(
       p_ids, p_versions, p_success_counts, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
   END IF;

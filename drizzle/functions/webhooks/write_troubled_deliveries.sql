@@ -76,7 +76,7 @@ BEGIN
           -- just after a success, it may fail alone too
           WHEN coalesce(was.attempts, 0) = 0 THEN r.status <> 429 AND NOT facts.is_unreached AND now() - interval '5 seconds' < (
             SELECT s.at FROM "millrace"."delivery_receipts" s
-              WHERE s.webhook_id = r.id AND (s.attempt IS NULL OR s.at < now() - interval '5 seconds') ORDER BY s.at DESC LIMIT 1)
+              WHERE s.webhook_id = r.id AND s.count > 0 AND (s.attempt IS NULL OR s.at < now() - interval '5 seconds') ORDER BY s.at DESC LIMIT 1)
           -- a webhook's only waiting event isn't worth waking a database, or starting a drain, 28 times
           WHEN facts.first_failed_at < now() - interval '45 seconds' THEN (
             SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 1 LIMIT 1) IS NULL

@@ -1,3 +1,4 @@
+import { sql } from 'drizzle-orm'
 import { bigint, index, integer, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
@@ -36,7 +37,11 @@ export function receiptTables(schema: PgSchema, { webhooks }: ReturnType<typeof 
     },
     (t) => [
       primaryKey({ columns: [t.webhookId, t.bin, t.id] }),
-      index('delivery_receipts_at').on(t.webhookId, t.at),
+      // The condition is always true, and only searches by time have it. Otherwise a plan that was made for a small table may
+      // read all of a webhook's rows in this index to find an event.
+      index('delivery_receipts_at')
+        .on(t.webhookId, t.at)
+        .where(sql`${t.count} > 0`),
     ],
   )
 

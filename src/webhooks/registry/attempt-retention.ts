@@ -29,8 +29,8 @@ export interface AttemptRetentionOptions {
 
 /**
  * Deletes, in small steps: attempts that are older than 30 days, or beyond the newest 10,000 of a webhook; their
- * requests; the requests of successes, and successes without a receipt, after 7 days; skips of trimmed events; counts that are older than 2 days; and subscriptions of agents that
- * ended a day ago. Several workers can run it at
+ * requests; the requests of successes, and successes without a receipt, after 7 days; skips of trimmed events; counts that are older than 2 days;
+ * and subscriptions of agents that ended a day ago. Several workers can run it at
  * once. It deletes nothing in a database of another environment (W7). Returns how many rows it deleted.
  */
 export async function removeOldAttempts(db: Db, options: AttemptRetentionOptions = {}): Promise<number> {

@@ -8,7 +8,8 @@ import { isWebhookId } from './webhook-id.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
- * Deletes a webhook with its secrets, its failed deliveries and its attempts. With a clock, it first pauses the
+ * Deletes a webhook with its secrets, its failed deliveries and its attempts. The daily scan deletes its receipts, which can be
+ * millions. With a clock, it first pauses the
  * webhook, so that the worker that was delivering has stopped when this returns, although requests in flight can
  * still arrive. Without one (in a transaction), the worker notices it with its next flush.
  *

@@ -48,7 +48,7 @@ export async function estimateResend(
           'rate', least(p.rate_limit::real, case when p.slowdown_ends_at > now() - interval '24 hours' then p.slowed_rate end),
           'requestMs', (
             select avg((l.entry ->> 2)::double precision) from (
-              select s.entries from ${deliveryReceipts} s where s.webhook_id = p.id order by s.at desc limit ${sampledFlushes}::integer) s
+              select s.entries from ${deliveryReceipts} s where s.webhook_id = p.id and s.count > 0 order by s.at desc limit ${sampledFlushes}::integer) s
             cross join lateral json_array_elements(s.entries::json) as l (entry)),
           'serialShare', case p.ordering when 'stream' then 1 when 'none' then 0
             else ${qualified(on, 'busiest_key_share')}(p.stream_id, p.tenant, p."to", p.origin) end)::text as facts

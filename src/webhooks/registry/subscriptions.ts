@@ -94,7 +94,7 @@ function subscriptionJson(db: Db): SQL {
         where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > clock_timestamp())),
       'auth', w.sealed_auth, 'failingSince', ${isoText(failingSince())},
       'lastDeliveryAt', ${isoText(
-        sql`greatest((select r.at from ${deliveryReceipts} r where r.webhook_id = w.id order by r.at desc limit 1),
+        sql`greatest((select r.at from ${deliveryReceipts} r where r.webhook_id = w.id and r.count > 0 order by r.at desc limit 1),
           (select s.at from ${successes} s where s.webhook_id = w.id order by s.id desc limit 1))`,
       )},
       'lastStatus', ${open(sql`d.last_status`)}, 'lastError', ${open(sql`d.last_error`)})`

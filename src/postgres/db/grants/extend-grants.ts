@@ -174,6 +174,7 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['UPDATE', 'offsets', 'offset', 'UPDATE (seek_id)', 'offsets'],
   ],
   '0107_receipts': [
+    ['SELECT', 'webhooks', 'id', 'SELECT (stream_id)', 'webhooks'],
     ['SELECT', 'webhooks', 'url', 'SELECT', 'former_urls'],
     ['UPDATE', 'webhooks', 'url', 'INSERT', 'former_urls'],
   ],
@@ -281,7 +282,7 @@ const needsOf: Record<string, Needs> = {
   // `event_receipts` shows URLs, so a grant on `event_deliveries` doesn't stand for it
   '0107_receipts': {
     'INSERT successes': { delivery_receipts: all },
-    'SELECT successes': { delivery_receipts: 'SELECT' },
+    'SELECT successes': { delivery_receipts: 'SELECT', events: 'SELECT (stream_id, "offset")' },
     'SELECT attempts': { delivery_receipts: 'SELECT' },
     'SELECT webhooks': { former_urls: 'SELECT' },
     'UPDATE webhooks': { former_urls: 'INSERT' },

@@ -65,6 +65,8 @@ export class Outbox {
   #putOffTo = 0
   /** The webhook was changed: the database doesn't accept the offset any more. */
   #changed = false
+  /** The last flush has failed. */
+  #isRepeat = false
 
   constructor(
     {
@@ -152,6 +154,7 @@ export class Outbox {
       error,
       answer,
       early: facts?.isEarly === true || undefined,
+      endedAt: delivered ? this.#clock.now() : undefined,
       ...slowed,
     })
   }
@@ -245,6 +248,8 @@ export class Outbox {
     this.#flying = { changes: this.#pending, health: this.#health }
     this.#pending = null
     this.#health = unknown
+    const now = this.#clock.now()
+    for (const line of log) if (line.endedAt !== undefined) line.agoMs = Math.round(now - line.endedAt)
     // no spreads: they take several times as long
     return {
       webhookId,
@@ -258,11 +263,12 @@ export class Outbox {
       recovered,
       isInOutage: this.#outages.isOngoing,
       changed: this.#changed,
+      isRepeat: this.#isRepeat,
       offset,
       settled,
       disable,
       log,
-      successes: this.#successes.take(this.#clock.now(), this.#logsAnswers),
+      successes: this.#successes.take(now, this.#logsAnswers),
       formatRows: this.#formatLog?.take(),
       rows: rows.size === 0 ? none : [...rows.values()],
       promote: promote.size === 0 ? none : [...promote],
@@ -298,6 +304,7 @@ export class Outbox {
    */
   written(changed: boolean): void {
     this.#flying = null
+    this.#isRepeat = false
     this.#formatLog?.written()
     if (!changed) this.#settled = this.#flyingSettled
     this.#changed = changed
@@ -309,6 +316,7 @@ export class Outbox {
     const pending = this.#pending ?? nothing
     const [before, since] = [this.#flying?.health ?? unknown, this.#health]
     this.#flying = null
+    this.#isRepeat = true
     this.#successes.giveBack()
     this.#formatLog?.giveBack()
     this.#offset = -1

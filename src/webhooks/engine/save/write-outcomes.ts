@@ -38,6 +38,8 @@ export interface WebhookOutcomes {
    * next worker must not send again.
    */
   changed: boolean
+  /** It repeats a flush that has failed, and that may have been committed all the same. */
+  isRepeat?: boolean
   rows: DeliveryRow[]
   /** Units whose head is gone: the next blocked delivery of each becomes the head and is due at once. */
   promote: string[]
@@ -84,6 +86,9 @@ export interface AttemptRow extends Partial<Slowed> {
   answer: string | null
   /** It was an early try that failed. */
   early?: true | undefined
+  /** For the receipt of a success: when it ended by the monotonic clock, and how long before the flush that was. */
+  endedAt?: number | undefined
+  agoMs?: number
 }
 
 /** The state of a webhook whose lease was still valid. */
@@ -181,7 +186,7 @@ function columnsOf(all: readonly WebhookOutcomes[]): string[] {
 }
 
 const usualFlags = ['release', 'renew', 'succeeded'] as const
-const rareFlags = ['saturated', 'failed', 'changed', 'recovered', 'isInOutage'] as const
+const rareFlags = ['saturated', 'failed', 'changed', 'recovered', 'isInOutage', 'isRepeat'] as const
 
 function flagsOf(one: WebhookOutcomes): string[] | null {
   const flags: string[] = rareFlags.filter((flag) => one[flag])

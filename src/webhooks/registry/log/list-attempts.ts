@@ -4,20 +4,12 @@ import { shortPage } from '../../../base/api/page-sizes.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { dateText } from '../../../base/errors/date-text.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { noWebhook } from '../get-webhook.ts'
 import { isWebhookId } from '../webhook-id.ts'
-import {
-  loggedSuccesses,
-  noSuccesses,
-  perRow,
-  successesBefore,
-  successesOf,
-  type SuccessWindow,
-} from './logged-successes.ts'
 import type { DeliveryReader } from './read-content.ts'
 import { hasShownType } from './shown-types.ts'
 
@@ -37,6 +29,8 @@ export interface AttemptListRange {
   until?: Date | undefined
 }
 
+/** The maximum number of successes in one row. */
+const perRow = 1_000
 /** Time in microseconds, offset, number of the attempt. */
 const cursorPattern = /^(\d{1,16})\.(\d{1,16})\.(\d{1,9})$/
 
@@ -62,7 +56,6 @@ export async function listAttempts(
   }
   if (!isWebhookId(id)) throw noWebhook()
   const place = placeOf(cursor)
-  const window = windowOf(db, range, place)
   const since = range.since === undefined ? '-infinity' : dateText(range.since, 'since')
   const [row] = await runQuery<{ lines: string; edge: string | null }>(
     db,
@@ -76,13 +69,13 @@ export async function listAttempts(
             'atUs', ${microseconds(sql`a.at`)}) order by ${newestFirst}), '[]')
           from (
             select * from (
-              select * from (${logged(db)} union all ${loggedSuccesses(db, window)}) a
-              where ${isBefore(place)} and a.at >= coalesce(page.edge, '-infinity') ${conditions(range)}
+              select * from (${logged(db)} union all ${successes(db)}) a
+              where ${isBefore(place)} and a.at >= coalesce(page.o_edge, '-infinity') ${conditions(range)}
               order by ${newestFirst} offset 0) a
             where ${isVisible(db)} and ${hasShownType(db, reader, sql`w.stream_id`, sql`a."offset"`)}
             order by ${newestFirst} limit ${limit + 1}::integer) a)::text as lines,
-        case when page.edge > ${since}::timestamptz then ${microseconds(sql`page.edge`)}::text end as edge
-      from ${db.tables.webhooks} w cross join lateral (select ${window.edge} as edge offset 0) page where w.id = ${id}::text`,
+        case when page.o_edge > ${since}::timestamptz then ${microseconds(sql`page.o_edge`)}::text end as edge
+      from ${db.tables.webhooks} w cross join lateral ${receiptPage(db, range, place)} page where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
   const lines = JSON.parse(row.lines) as Line[]
@@ -119,7 +112,7 @@ function isAfterTakeover(db: Db): SQL {
       and (select true from ${tables.attempts} b
         where b.webhook_id = w.id and b."offset" = a."offset" and b.at > t.at and b.at < a.logged_at limit 1) is null
       and (select true from ${tables.deliveryReceipts} s
-        where ${isBetween} and s.attempt is null and ${successesOf(db, sql`a."offset"`).rows} limit 1) is null
+        where ${isBetween} and s.attempt is null and s.bin = any (${qualified(db, 'receipt_bins')}(a."offset")) limit 1) is null
       and (select true from ${tables.successes} s where ${isBetween} limit 1) is null
     limit 1)`
 }
@@ -172,15 +165,30 @@ function logged(db: Db): SQL {
     from ${db.tables.attempts} a where a.webhook_id = w.id`
 }
 
-function windowOf(
+/** The deliveries of webhook `w` that succeeded at once: those of the `page`, and the thousand or so that `successes` may have. */
+function successes({ tables }: Db): SQL {
+  return sql`select s.id * ${perRow}::integer + n.position - 1, (n.entry ->> 0)::bigint, 1,
+      s.at - (n.entry ->> 3)::double precision * interval '1 millisecond', (n.entry ->> 2)::integer, 'delivered',
+      (n.entry ->> 1)::integer, null, null, s.worker, true, s.at, n.entry ->> 4 is not null, null, s.is_receipt
+    from (
+      select s.id, s.at, s.entries, s.worker, true as is_receipt from unnest(page.o_rows) s where s.attempt is null
+      union all
+      select s.id, s.at, s.entries, s.worker, false from ${tables.successes} s where s.webhook_id = w.id) s
+    cross join lateral json_array_elements(s.entries::json) with ordinality as n (entry, position)`
+}
+
+/** See drizzle/functions/webhooks/receipt_page.sql. */
+function receiptPage(
   db: Db,
   { outcome = 'delivered', offset, until }: AttemptListRange,
   place: Place | null,
-): SuccessWindow {
-  if (outcome !== 'delivered') return noSuccesses
-  if (offset !== undefined) return successesOf(db, sql`${offset}::bigint`)
+): SQL {
   const end = until === undefined ? 'infinity' : dateText(until, 'until')
-  return successesBefore(db, sql`least(${place?.at ?? 'infinity'}::timestamptz, ${end}::timestamptz)`)
+  const wanted =
+    outcome === 'delivered'
+      ? sql`${offset ?? null}::bigint, least(${place?.at ?? 'infinity'}::timestamptz, ${end}::timestamptz)`
+      : sql`null::bigint, null::timestamptz`
+  return sql`${qualified(db, 'receipt_page')}(w.id, ${wanted})`
 }
 
 /** A receipt is only visible as long as its event, although the clean-up deletes it later (W26). */

@@ -82,6 +82,7 @@ export const webhookNotes = {
     "`messageId` is the `webhook-id` header of a delivery's requests, or null if the event was deleted. " +
       'As a parameter, it finds that delivery in one request, however old it is. Otherwise a page covers ' +
       '1,000 events, so with a filter it can be empty and still have a `next`.',
+    '`receipts` has each time that the event has arrived, oldest first, with the `status`, the `attempt` and the `url` of that time. A resend adds one.',
     'You can look up an event for as long as it is in its stream. A dead letter stays for at least 30 ' +
       "days, but can't be sent again without its event.",
   ],
@@ -91,8 +92,9 @@ export const webhookNotes = {
       'general text there, and null as `data`.',
   ],
   'GET /v1/webhooks/:id/attempts': [
-    "The log keeps a webhook's newest 1,000 successful attempts for 7 days, and the newest 10,000 " +
-      'others for 30 days, with the response. While many webhooks fail, the log can be longer for a while.',
+    "The log has each success at the first attempt for as long as its event. It keeps a webhook's newest 10,000 " +
+      'other attempts for 30 days, with the response. While many webhooks fail, it can have more for a while.',
+    'A page can be short or empty, and still have a `next`.',
     "If a process can't decrypt a webhook's secrets, its events wait, and no attempt counts. The log " +
       'and `millrace doctor` show this.',
   ],
