@@ -27,7 +27,7 @@ const pastTimes = {
   events: 'published_at',
   webhooks: 'updated_at',
   attempts: 'at',
-  successes: 'at',
+  delivery_receipts: 'at',
   messages: 'sent_at',
   queues: 'claimed_at',
 }

@@ -84,6 +84,7 @@ const withoutSearchPath: Record<string, string> = {
   takes_events: 'is inlined',
   work_after: 'is inlined',
   format_key: 'is inlined',
+  receipt_bins: 'is inlined',
   has_started: 'is inlined',
   is_label: 'is inlined',
   key_places: 'is inlined',
@@ -642,7 +643,16 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
     await call('can_decrypt', 'w', null, null, ['k'])
-    await call('write_successes', ['w'], [1000], ['[]'], [], null)
+    await call('write_receipts', ['w'], [0], [2], ['[[2,200,1,0],[3,200,1,0]]'], '[]', [], null)
+    await call('take_back_receipts', ['w'], [0], '{"w": ["isRepeat"]}', ['[[4,200,1,0]]'], '[]', [])
+    await call('receipt_bins', 2)
+    await call('receipts_of', 'w', 2)
+    for (const offset of [2, null]) await call('receipt_page', 'w', offset, 'infinity')
+    await call('erase_receipts', ['w'], [3])
+    await call('tidy_receipts', null, 10)
+    await owner.query(`update millrace.webhooks set url = url || 'new'`)
+    called.add('note_former_url')
+    await call('forget_former_urls', 'w')
     await call('keep_requests', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
 
     await call('append', 's', ...event, null, null, ['x'])
@@ -672,6 +682,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('send_message', 'sql', '1')
     await call('consume_events', 'sql', 'c', 1, ['a*'])
     await call('event_deliveries', 'sql', 1)
+    await call('event_receipts', 'sql', 1)
     await call('logged_attempts', 'w', 1, 'now')
     await call('selects_event', ['a*'], '{"data":[1]}', 'a', null, '1')
     for (const name of ['matches_pattern', 'matches_alternatives']) await call(name, '[1]', '"a"')

@@ -169,6 +169,7 @@ describe('a role with less', () => {
         'EXECUTE on routine end_departure',
         'EXECUTE on routine erase_tenant',
         'EXECUTE on routine event_deliveries',
+        'EXECUTE on routine event_receipts',
         'EXECUTE on routine expire_events',
         'EXECUTE on routine guard_sequences',
         'EXECUTE on routine import_events',

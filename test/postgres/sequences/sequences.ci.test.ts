@@ -31,7 +31,7 @@ function open(url = database.url): Millrace {
 }
 
 const send = `select millrace.send_message('mail', '1')`
-const logSuccess = `select millrace.write_successes(array[id], '{1}', '{[]}', '{}', null) from millrace.webhooks`
+const logSuccess = `select millrace.write_receipts(array[id], '{1}', '{1}', array['[[1,200,1,0]]'], null, '{}', null) from millrace.webhooks`
 
 it('D1: every sequence jumps, and every table that takes numbers by itself checks for that first', async () => {
   const unprotected = await asOwner(

@@ -106,15 +106,15 @@ async function wait(
 }
 
 /** Logs attempts, each `stepMs` older than the next and a minute short of that, and counts those that are kept. */
-async function keptOf(log: 'attempts' | 'successes', count: number, stepMs = 0): Promise<number> {
+async function keptOf(log: 'attempts' | 'sentRequests', count: number, stepMs = 0): Promise<number> {
   const { db } = server
   const { id } = await hook({})
   const each = sql`${id}::text, n, now() - (n::float8 * ${stepMs}::float8 - 60000::float8) * interval '1 millisecond'`
   const series = sql`from generate_series(1, ${count}::integer) n`
   await runQuery(
     db,
-    log === 'successes'
-      ? sql`insert into ${db.tables[log]} (webhook_id, id, at, count, entries) select ${each}, 1, '[]' ${series}`
+    log === 'sentRequests'
+      ? sql`insert into ${db.tables[log]} (webhook_id, "offset", at, attempt, at_once) select ${each}, 1, true ${series}`
       : sql`insert into ${db.tables[log]} (webhook_id, "offset", at, attempt, duration_ms, outcome)
           select ${each}, 1, 1, 'retry' ${series}`,
   )
@@ -264,22 +264,21 @@ const capped: Record<string, (amount: number) => Promise<number>> = {
     await consumer.reached(offsets.at(-1)!)
     return 65_536 * Math.max(...sizes)
   },
-  async 'logged successes of a webhook'(n) {
+  async 'logged responses to successes'(n) {
     const { db } = server
     const { id } = await hook({})
     for (let logged = 0; logged < n; logged += 100)
       await runQuery(
         db,
-        sql`select ${qualified(db, 'write_successes')}(array[${id}::text], '{100}', '{[]}', '{}', null)`,
+        sql`select ${qualified(db, 'keep_requests')}('[]', '[]', array_agg(${id}::text), array_agg(o), array_agg(1), array_agg(true),
+          null, null, null, null, null) from generate_series(1::bigint, 100::bigint) o`,
       )
-    return (
-      100 *
-      (await runQuery(db, sql`select 1 from ${db.tables.successes} where webhook_id = ${id}::text`)).length
-    )
+    return (await runQuery(db, sql`select 1 from ${db.tables.sentRequests} where webhook_id = ${id}::text`))
+      .length
   },
-  'age of a logged success': async (ms) => dayMs * (await keptOf('successes', ms / dayMs, dayMs)),
-  'other logged attempts of a webhook': (n) => keptOf('attempts', n),
-  'age of another logged attempt': async (ms) => dayMs * (await keptOf('attempts', ms / dayMs, dayMs)),
+  'age of a response to a success': async (ms) => dayMs * (await keptOf('sentRequests', ms / dayMs, dayMs)),
+  'logged failures and retries': (n) => keptOf('attempts', n),
+  'age of a logged failure or retry': async (ms) => dayMs * (await keptOf('attempts', ms / dayMs, dayMs)),
   "logged body of a format's request": async (n) => {
     const failure = { kind: 'error', reason: 'reset', message: '', durationMs: 0 } as const
     return withSentRequest(failure, { headers: {}, body: text(n) }, {}, String).sent!.body.length

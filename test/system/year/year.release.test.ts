@@ -24,6 +24,7 @@ const neverFilled: Record<string, string> = {
   saved_deliveries:
     'needs a resend of events that have failed; the clean-up deletes its rows after that resend',
   set_aside: 'needs a refusal; a row for each item, which a refusal on a later day deletes',
+  successes: 'only a release without receipts writes it; its rows go after 7 days',
   sequence_marks: 'a row for each sequence',
 }
 
@@ -32,7 +33,7 @@ const ownState: Record<string, string> = {
   installation: 'select 1',
   ancestry: 'select 1',
   migrations: 'select count(*) from millrace.migrations',
-  scans: 'select 7',
+  scans: 'select 8',
   drain_slots: 'select 51',
   workers: `select count(*) + 1 from millrace.deployments where state = 'current'`,
   horizon_marks: 'select count(*) from millrace.streams',

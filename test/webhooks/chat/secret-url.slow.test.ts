@@ -108,6 +108,22 @@ it('W12: an update replaces the URL, and keeps it if it gets what is shown', asy
   expect(await rowsWith(dbOf(app), [slackToken])).toEqual([])
 })
 
+it('W12 W26: a receipt only has the origin, also of a former URL', async () => {
+  const { app, receiver, input } = await setUp('received')
+  const { webhooks } = app.store
+  receiver.answer({ body: 'ok' })
+  const { id } = await webhooks.create(input)
+  const { offset } = await app.store.stream(input.stream).publish({ type: 'made', data: null })
+  const urls = async (): Promise<string[]> =>
+    (await webhooks.delivery(id, offset)).receipts.map(({ url }) => url)
+  await expect.poll(urls, { timeout: 30_000 }).toEqual([`${receiver.url}/#hidden`])
+  const other = await startReceiver()
+  onTestFinished(() => other.close())
+  await webhooks.update(id, { url: other.url + path })
+  expect(await urls()).toEqual([`${receiver.url}/#hidden`])
+  expect(await rowsWith(dbOf(app), [slackToken])).toEqual([])
+})
+
 it('W6, W12: the URL lasts through a new key, and is checked at each request', async () => {
   const { app, receiver, input } = await setUp('moved')
   const { id } = await app.store.webhooks.create({ ...input, tenant: 'moved' })

@@ -36,7 +36,7 @@ describe('a flush', () => {
           select $1, i, 'u' || i, 'dead', 1 from generate_series(10, 20000) i`,
         [id],
       )
-      const touched = await rowsTouched(client, ['webhooks', 'deliveries', 'successes'], async () => {
+      const touched = await rowsTouched(client, ['webhooks', 'deliveries', 'delivery_receipts'], async () => {
         const { rows } = await client.query<{ o_news: string }>(flush, [id, token, 2])
         expect(JSON.parse(rows[0]!.o_news)).toMatchObject([{ webhookId: id, state: 'active' }])
       })
@@ -106,26 +106,27 @@ describe('a flush', () => {
     }
   })
 
-  it('deletes old successes by index, though its session planned that while there were none', async () => {
+  it('finds the receipts of a repeated flush by index, though its session planned that while there were none', async () => {
     const { id } = await world.webhook({})
-    const log = `select millrace.write_successes(array[$1::text], '{1000}', '{"[]"}', '{}', null)`
+    const takeBack = `select millrace.take_back_receipts(array[$1::text], '{1}', jsonb_build_object($1::text, array['isRepeat']),
+      array['[[3000,200,1,9]]'], null, '{}')`
     const client = new pg.Client(world.url)
     await client.connect()
     try {
-      await client.query('vacuum analyze millrace.successes')
-      await client.query(log, [id])
+      await client.query('vacuum analyze millrace.delivery_receipts')
+      await client.query(takeBack, [id])
       await world.sql(
-        `insert into millrace.successes (webhook_id, id, at, count, entries)
-          select $1, nextval('millrace.attempts_id_seq'), now(), 1, '[]' from generate_series(1, 3000)`,
+        `select millrace.write_receipts(array[$1::text], '{1}', '{1}', array[format('[[%s,200,1,0]]', n)], null, '{}', null)
+          from generate_series(1, 3000) n`,
         [id],
       )
-      const touched = await rowsTouched(client, ['successes'], async () => {
-        await client.query(log, [id])
+      const touched = await rowsTouched(client, ['delivery_receipts'], async () => {
+        await client.query(takeBack, [id])
       })
       expect(touched.scans).toBe(0)
-      // it reads each row that it deletes once
-      expect(touched.rows).toBeGreaterThan(3000)
-      expect(touched.rows).toBeLessThan(5000)
+      expect(touched.rows).toBeLessThan(10)
+      await client.query(takeBack, [id])
+      expect(await world.sql('select max(bin) from millrace.delivery_receipts')).toEqual([{ max: '2999' }])
     } finally {
       await client.end()
     }

@@ -24,7 +24,7 @@ const stored = async () =>
 async function deliver(attempts: number, db = world.db): Promise<void> {
   const delivery = world.start({ db })
   await world.until(
-    'select from millrace.attempts union all select from millrace.successes s, generate_series(1, s.count)',
+    'select from millrace.attempts union all select from millrace.delivery_receipts s, generate_series(1, s.count) where s.attempt is null',
     (rows) => rows.length === attempts,
   )
   await delivery.stop({ withinMs: 5_000 })
@@ -97,7 +97,7 @@ it.for([1, 11])('spends no byte on answers for %i webhooks without logAnswers', 
   await deliver(count, db)
   expect(JSON.stringify(answers)).toContain('eventHeaders')
   expect(JSON.stringify([statements, answers])).not.toMatch(/log_?answers|keep_requests/i)
-  for (const { entries } of await world.sql('select entries from millrace.successes'))
+  for (const { entries } of await world.sql('select entries from millrace.delivery_receipts'))
     expect(entries).toMatch(/^\[\[\d+,200,\d+,\d+\]\]$/)
   expect(
     await world.sql(

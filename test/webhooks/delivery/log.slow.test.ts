@@ -1,6 +1,4 @@
-import { sql } from 'drizzle-orm'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { runQuery } from '../../../src/postgres/db/run.ts'
 import { listAttempts } from '../../../src/webhooks/registry/log/list-attempts.ts'
 import { countDeliveries } from '../../../src/webhooks/registry/log/delivery-counts.ts'
 import { getDelivery, listDeliveries } from '../../../src/webhooks/registry/log/list-deliveries.ts'
@@ -184,7 +182,10 @@ describe('the log of a webhook', () => {
     world.start()
     await world.until('select 1 from millrace.attempts', (rows) => rows.length === 2)
     const [second = 0] = await publish('a')
-    await world.until('select 1 from millrace.successes', (rows) => rows.length === 1)
+    await world.until(
+      'select 1 from millrace.delivery_receipts where attempt is null',
+      (rows) => rows.length === 1,
+    )
     const { attempts } = await listAttempts(world.db, id)
     expect(attempts).toMatchObject([
       { offset: second, attempt: 1, outcome: 'delivered', status: 201, error: null, answer: null },
@@ -195,28 +196,6 @@ describe('the log of a webhook', () => {
       expect(Math.abs(Date.parse(at) - begun)).toBeLessThan(20_000)
       expect(durationMs).toBeGreaterThanOrEqual(0)
     }
-  })
-
-  it('keeps the newest thousand successes of each webhook', async () => {
-    const [busy, calm] = [await world.webhook({ path: '/busy' }), await world.webhook({ path: '/calm' })]
-    const log = (id: string, from: number, count: number) =>
-      runQuery(
-        world.db,
-        sql`select millrace.write_successes(array[${id}], array[${count}::integer], array[(
-          select json_agg(json_build_array(n, 200, 1, 0))::text
-          from generate_series(${from}::integer, ${from + count - 1}::integer) n)], '{}', null)`,
-      )
-    await log(calm.id, 1, 100)
-    for (let from = 1; from < 5_000; from += 400) await log(busy.id, from, 400)
-    const rows = await world.sql(
-      `select webhook_id, count(*)::integer as rows from millrace.successes group by 1 order by 2`,
-    )
-    expect(rows).toEqual([
-      { webhook_id: calm.id, rows: 1 },
-      { webhook_id: busy.id, rows: 3 },
-    ])
-    const { attempts } = await listAttempts(world.db, busy.id, { limit: 1 })
-    expect(attempts).toMatchObject([{ offset: 5_200 }])
   })
 
   it('tells a tenant nothing of the events of others', async () => {

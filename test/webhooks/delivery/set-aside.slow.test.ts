@@ -97,7 +97,7 @@ it('D6: the gap is as long as the trouble has lasted, up to an hour, and starts 
   expect(await gapAfter('10 days', '3 minutes')).toBe(0)
 })
 
-it.each(['successes', 'attempts', 'deliveries'])(
+it.each(['delivery_receipts', 'attempts', 'deliveries'])(
   'D6: a lock on the whole table %s is outwaited, and blamed on nobody',
   async (table) => {
     world.receiver.answer(({ path }) => (path === '/bad' ? { status: 500 } : {}))

@@ -113,6 +113,9 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${deliveries} (webhook_id, "offset", state) values (${id}, ${offset}, 'dead')`,
     sql`${attempts} (webhook_id, "offset", attempt, at, duration_ms, outcome) values (${id}, ${offset}, 1, now(), 1, 'dead')`,
     sql`${successes} (webhook_id, id, at, "count", entries) values (${id}, 0, now(), 0, '[]')`,
+    sql`${db.tables.deliveryReceipts} (id, at, bin, first_offset, last_offset, version, "count", webhook_id, entries)
+      values (0, now(), ${offset}, ${offset}, ${offset}, 0, 1, ${id}, ${`[[${offset},200,1,0]]`})`,
+    sql`${db.tables.formerUrls} values (${id}, 0, 'https://example.com/', now())`,
     sql`${db.tables.sentRequests} values (${id}, false, now(), ${offset}, 1, null, '{}')`,
     sql`${db.tables.webhookChanges} values (${offset}, ${id}, ${tenant}, null, 'https://example.com/')`,
     sql`${db.tables.savedDeliveries} values (${id}, ${offset}, null, true)`,

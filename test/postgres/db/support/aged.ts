@@ -34,6 +34,9 @@ export function ageByAYear(count: number, now = 'now()'): string {
     insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome)
       select ${failing}, n, 1, ${over(30)}, 1, 'retry' from ${many};
     insert into millrace.successes (webhook_id, id, at, count, entries) select 'wh_t' || n % 80, n, ${over(7)}, 1, '[]' from ${many};
+    insert into millrace.delivery_receipts (id, at, bin, first_offset, last_offset, version, count, webhook_id, entries)
+      select e."offset", e.published_at, e."offset", e."offset", e."offset", 1, 1, 'wh_' || e.tenant, format('[[%s,200,1,0]]', e."offset")
+      from millrace.events e where e.tenant is not null;
     insert into millrace.sent_requests select ${failing}, n % 2 = 0, ${over(7)}, n, 1 from ${many};
     insert into millrace.delivery_counts select ${over(2)}, n, 1 from ${many};
     insert into millrace.publish_keys (stream_id, key, content_hash, expires_at)
@@ -67,7 +70,7 @@ export const ageByAMinute = `
 
 /** Deletes what `ageByAYear` has added. The statistics of the columns stay. */
 export const forgetTheYear = `
-  truncate ${'events horizon_marks tenants webhooks successes delivery_counts publish_keys runs dead_letters messages dedupe_keys locks schedules jobs queues'
+  truncate ${'events horizon_marks tenants webhooks successes delivery_receipts delivery_counts publish_keys runs dead_letters messages dedupe_keys locks schedules jobs queues'
     .split(' ')
     .map((table) => `millrace.${table}`)
     .join()} cascade;

@@ -79,12 +79,14 @@ export function crowd(count: number): string {
       union all select 'wh_zulu', -n, 'k', 'dead', null from ${many};
     insert into millrace.sent_requests select 'wh_t' || n, true, now(), n, 1 from ${many};
     insert into millrace.skipped_events select 'wh_t' || n, n, 1 from ${many};
+    insert into millrace.delivery_receipts (id, at, bin, first_offset, last_offset, version, count, webhook_id, entries)
+      select n, now(), n, n, n, 1, 1, 'wh_t' || n, format('[[%s,200,1,0]]', n) from ${many};
     insert into millrace.successes (webhook_id, id, at, count, entries) select 'wh_t' || n, n, now(), 1, '[]' from ${many};`
 }
 
 /** Deletes everything that `setUp` and `crowd` have added. */
 export const clear =
-  'messages runs run_events run_entries steps fan_outs fan_out_children resumptions dead_letters dedupe_keys paces starts queue_turns queues locks schedules events publish_keys successes webhooks tenants'
+  'messages runs run_events run_entries steps fan_outs fan_out_children resumptions dead_letters dedupe_keys paces starts queue_turns queues locks schedules events publish_keys successes delivery_receipts webhooks tenants'
     .split(' ')
     .map((table) => `delete from millrace.${table};`)
     .join('')

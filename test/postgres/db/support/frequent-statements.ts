@@ -202,7 +202,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     return runQuery(
       on,
       sql`select millrace.write_outcomes('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
-        array[${version}::bigint], '{"wh_zulu": ["troubled"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000, null)`,
+        array[${version}::bigint], '{"wh_zulu": ["troubled", "isRepeat"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{2}', array[${`[[${first},200,1,0],[${last},200,1,0]]`}::text], 1000, null)`,
     )
   }
   await claim('claim webhooks', ['wh_zulu', 'wh_all'])
@@ -222,6 +222,9 @@ async function webhooks(db: Db, step: Step): Promise<void> {
   )
   await runQuery(db, sql`delete from millrace.sent_requests where webhook_id = 'wh_zulu'`)
   await step('save failures', (on) => flush(on, last, ['retrying', 'blocked']))
+  await step('read receipts', (on) =>
+    runQuery(on, sql`select r.status from millrace.event_receipts('orders', ${first}::bigint) r`),
+  )
   expect(await step('load retries', (on) => loadDeliveries(on, ['wh_zulu']))).toHaveLength(1)
   expect(await step('load a key', (on) => loadDeliveries(on, ['wh_zulu'], ['k']))).toHaveLength(2)
 

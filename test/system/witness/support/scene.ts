@@ -68,7 +68,7 @@ export class Scene {
         select stream_id, now() - interval '744 hours', max("offset") from millrace.events group by stream_id on conflict do nothing;
       update millrace.publish_keys set expires_at = now();
       update millrace.attempts set at = at - interval '744 hours';
-      update millrace.successes set at = at - interval '744 hours';
+      update millrace.delivery_receipts set at = at - interval '744 hours';
       update millrace.deliveries
         set created_at = created_at - interval '744 hours', updated_at = updated_at - interval '744 hours'`)
   }

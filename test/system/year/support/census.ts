@@ -23,6 +23,10 @@ const owners: Record<string, string> = {
   events: holder,
   // the daily scan can come before retention, and then finds a released event's dead letter a week later
   deliveries: `coalesce(${holder}, (select h.name from held_last_week h where h."offset" = t."offset"))`,
+  delivery_receipts: `(select min(h.name) from (
+      select e."offset", r.name from millrace.reader_states r join millrace.events e using (stream_id)
+        where e."offset" between r.holds_from and r.holds_through
+      union all table held_last_week) h where h."offset" between t.first_offset and t.last_offset)`,
   skipped_events: holder,
   failed_events: holder,
   messages: unfinished('t.id'),

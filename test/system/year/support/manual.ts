@@ -54,11 +54,12 @@ const tablesOf: Record<string, string[]> = {
   "a webhook's dead letters": ['deliveries'],
   'the retries and dead letters that a resend has put aside': ['saved_deliveries'],
   'which events a format has skipped': ['skipped_events'],
-  'logged successes at the first attempt, with responses if `logAnswers` is on': [
-    'successes',
+  'receipts of deliveries, and the former URLs that they name': ['delivery_receipts', 'former_urls'],
+  'the request of a format and, with `logAnswers`, the response of a success at the first attempt': [
     'sent_requests',
   ],
-  'other logged attempts, with their responses': ['attempts', 'sent_requests'],
+  'successes that a release without receipts has logged': ['successes'],
+  'logged failures and retries, with their responses': ['attempts', 'sent_requests'],
   'the tenant of an event that has failed at a webhook for all tenants (an erasure needs it)': [
     'failed_events',
   ],

@@ -82,7 +82,7 @@ async function serveCustomer(installation: Installation, week: number): Promise<
   await store.sources.put(tenant, { provider: 'svix', secret: sourceSecret, stream: 'payments', tenant })
   const { id } = await store.webhooks.create({ stream: 'orders', tenant, url: url(200), description: key })
   await store.webhooks.rotateSecret(id)
-  await store.webhooks.update(id, { types: ['order.*'], logAnswers: true })
+  await store.webhooks.update(id, { types: ['order.*'], logAnswers: true, url: url(202) })
   // this one is disabled by its first answer, and keeps its retries
   await store.webhooks.create({ stream: visits.name, tenant, url: url(410) })
   await store.webhooks.create({
