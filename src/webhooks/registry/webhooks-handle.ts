@@ -351,7 +351,7 @@ export interface Webhooks {
     range?: EventDeliveryRange,
   ): ReturnType<typeof listEventDeliveries>
   /**
-   * Returns a page of the webhook's recent attempts, newest first, as `{ attempts, next }`. Each has its event's
+   * Returns a page of the webhook's attempts, newest first, as `{ attempts, next }`. Follow `next` even after a short page. Each attempt has its event's
    * `offset`, its time `at`, and its `outcome`, `status`, `error` and `durationMs`.
    *
    * @example

@@ -78,8 +78,8 @@ it('O3: erases answers with their event or tenant, also after a trim, and expire
   await world.webhook({ logAnswers: true, tenant: 'acme' })
   await world.publishFor(['acme', 'acme', 'globex'])
   await deliver(5)
-  await world.sql('delete from millrace.events')
   const { offset } = (await logOf(id)).find(({ answer }) => answer === 'got 0')!
+  await world.sql('delete from millrace.events')
   await store().stream('orders').erase([offset])
   expect(await stored()).toEqual(['got 1', 'got 1', 'got 2'])
   await store().tenants.erase('acme')
