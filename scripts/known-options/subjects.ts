@@ -28,8 +28,8 @@ export interface Results {
   schedule: Awaited<ReturnType<Millrace['schedules']['put']>>
   lock: NonNullable<Awaited<ReturnType<LockHandle['acquire']>>>
   failures: FailureGroup
-  event: ReadEventOf<EventMap>
-  clientEvent: ReadEventOf<EventMap> & { stream: string }
+  event: ReadEventOf<EventMap> & { webhookId: string }
+  clientEvent: ReadEventOf<EventMap> & { stream: string; webhookId: string }
   request: VerifyWebhookInput & ReturnType<TestApp['delivered']>[number]
   address: ReturnType<typeof databaseOf>
 }

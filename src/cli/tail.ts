@@ -147,9 +147,14 @@ function eventLine(event: ReadEvent, style: Style): string {
 }
 
 function eventJson(event: ReadEvent): string {
-  const { offset, type, key, tenant, headers, publishedAt, dataText } = event
+  const { offset, type, key, tenant, headers, publishedAt, webhookId, dataText } = event
   const data = jsonLine(dataText)
   // with the original text, `publish` restores the line breaks
-  const rest = JSON.stringify({ headers, publishedAt, ...(data !== dataText && { dataText }) }).slice(1)
+  const rest = JSON.stringify({
+    headers,
+    publishedAt,
+    webhookId,
+    ...(data !== dataText && { dataText }),
+  }).slice(1)
   return `${JSON.stringify({ offset, type, key, tenant }).slice(0, -1)},"data":${data},${rest}`
 }

@@ -90,6 +90,7 @@ interface RawPage {
     data: unknown
     headers: Record<string, string> | null
     publishedAt: string
+    webhookId: string
   }[]
   next: number
   horizon: number | null

@@ -20,6 +20,8 @@ export interface LiveEvent<Data = unknown> {
   headers: Record<string, string> | null
   /** ISO 8601, UTC. */
   publishedAt: string
+  /** The `webhook-id` header that webhooks send with this event. */
+  webhookId: string
 }
 
 /** The options of {@link followStream}. */

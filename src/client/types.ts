@@ -88,6 +88,8 @@ export type ReadEvent<Events extends object = AnyEvents> = {
     dataText: string
     headers: Record<string, string> | null
     publishedAt: Date
+    /** The `webhook-id` header that webhooks send with this event. */
+    webhookId: string
   }
 }[keyof Events & string]
 

@@ -43,6 +43,7 @@ describe('millrace tail', () => {
     const [first, second] = command.out().split('\n')
     expect(first).toContain('"data":{"n":12345678901234567890, "n":1.0},"headers":null,"publishedAt":"')
     expect(JSON.parse(second!)).toMatchObject({ type: 'a', key: null, data: '\n' })
+    expect(JSON.parse(second!).webhookId).toMatch(/^evt_/)
   })
 
   it('never lets a publisher control the terminal', async () => {

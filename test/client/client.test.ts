@@ -35,6 +35,7 @@ describe('publishing and reading', () => {
           dataText: '{"x":[1]}',
           headers: { trace: 't' },
           publishedAt: expect.any(Date),
+          webhookId: expect.stringMatching(/^evt_/),
         },
       ],
       next: published.offset,

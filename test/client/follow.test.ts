@@ -114,6 +114,7 @@ describe('the long poll', () => {
       dataText: String(one),
       headers: null,
       publishedAt: new Date(0),
+      webhookId: 'evt_1',
     })),
     next,
     horizon: next,

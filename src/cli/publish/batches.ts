@@ -58,7 +58,7 @@ function eventText(entry: Entry): string {
 function fromTail(members: Map<string, string>, dataText: unknown): string {
   if (typeof dataText === 'string' && jsonLine(dataText) === members.get('data'))
     members.set('data', dataText)
-  for (const name of ['offset', 'publishedAt', 'dataText']) members.delete(name)
+  for (const name of ['offset', 'publishedAt', 'webhookId', 'dataText']) members.delete(name)
   return `{${Array.from(members, ([name, text]) => `${JSON.stringify(name)}:${text}`).join(',')}}`
 }
 

@@ -1,9 +1,10 @@
 import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import type { EventPage, ReadRange } from '../../events/streams/read-events.ts'
-import { eventText } from './event-page.ts'
-import type { FollowParts } from './follow-parts.ts'
+import type { ReadRange } from '../../events/streams/read-events.ts'
+import type { AppOptions } from './context.ts'
+import { eventTexts } from './event-page.ts'
+import { followParts, type FollowParts } from './follow-parts.ts'
 import { serverSentEvents, sseMessage } from './server-sent-events.ts'
 import { viewOf } from './tenant-view.ts'
 import type { RouteContext } from './route-context.ts'
@@ -19,40 +20,45 @@ const maxFailedPolls = 5
  */
 export async function eventStream(
   c: RouteContext,
-  parts: FollowParts,
+  options: AppOptions,
   stream: string,
   range: ReadRange,
 ): Promise<Response> {
-  const { show } = viewOf(c).offsets
+  const parts = followParts(options)
+  const view = viewOf(c)
+  const { show } = view.offsets
   const { after = 0, types, tenant } = range
   const reader = parts.open(stream, { after, types, tenant })
   // an invalid position should be an error with a status, not a broken stream
   let events = (await reader.first()).events
+  let texts = await eventTexts(options, view, events)
   return serverSentEvents(parts, c, (signal) => {
     const nextPage = reader.follow(signal)
     return {
       startId: String(show(after)),
       async next() {
-        if (events.length === 0) events = (await untilAnswered(parts, nextPage, signal))?.events ?? []
-        const event = events.shift()
-        if (event === undefined || signal.aborted) return null
-        const offset = show(event.offset)
-        return sseMessage({ id: String(offset), data: eventText({ ...event, offset }) })
+        if (events.length === 0) {
+          events = (await untilAnswered(parts, nextPage, signal))?.events ?? []
+          texts = (await untilAnswered(parts, () => eventTexts(options, view, events), signal)) ?? []
+        }
+        const [event, data] = [events.shift(), texts.shift()]
+        if (event === undefined || data === undefined || signal.aborted) return null
+        return sseMessage({ id: String(show(event.offset)), data })
       },
     }
   })
 }
 
 /** An event stream survives lost connections to the database (S7). */
-async function untilAnswered(
+async function untilAnswered<Answer>(
   { ports, polls }: FollowParts,
-  nextPage: () => Promise<EventPage | null>,
+  read: () => Promise<Answer>,
   signal: AbortSignal,
-): Promise<EventPage | null> {
+): Promise<Answer | null> {
   const backoff = createBackoff(retry)
-  for (let failures = 1; ; failures++) {
+  for (let failures = 1; !signal.aborted; failures++) {
     try {
-      return await nextPage()
+      return await read()
     } catch (error) {
       if (!isMillraceError(error)) throw error
       if (error.code === 'STORE_CLOSED') return null
@@ -60,6 +66,7 @@ async function untilAnswered(
       await sleep(ports.clock, backoff.next(), signal)
     }
   }
+  return null
 }
 
 /** The position from which a reconnecting client continues. It takes precedence over query parameters. */

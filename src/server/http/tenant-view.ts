@@ -123,18 +123,19 @@ function ownOf<Named extends string | null | undefined>(
   throw new MillraceError('FORBIDDEN', `the API key is bound to another ${field}`, { details: { field } })
 }
 
+/** Where a page of events ends, and where its stream does. */
+export type PageEnd = Pick<EventPage, 'next' | 'horizon'>
+
 /**
- * A page of events as the owner of the key sees it. For a bound key, it ends at the tenant's last event, because
+ * The end of a page as the owner of the key sees it. For a bound key, it ends at the tenant's last event, because
  * the end of the stream would show when others publish.
  *
  * @param after the offset after which it was read
  */
-export function shownPage({ tenant, offsets }: View, page: EventPage, after = 0): EventPage {
+export function shownEnd({ tenant, offsets }: View, page: EventPage, after = 0): PageEnd {
   if (tenant === null) return page
   const { last = 0 } = page
   return {
-    ...page,
-    events: page.events.map((event) => ({ ...event, offset: offsets.show(event.offset) })),
     next: offsets.show(page.more ? page.next : Math.max(after, last)),
     horizon: page.horizon === null ? null : offsets.show(last),
   }

@@ -1,10 +1,12 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createClient, type Client } from '../../../src/client/client.ts'
-import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
+import type { AppOptions } from '../../../src/server/http/context.ts'
 import { createWebhooks } from '../../../src/webhooks/registry/webhooks-handle.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { spyOn } from '../../work/queues/spied-db.ts'
 import { checkedClient } from './support/checked-client.ts'
-import { wholeApp } from './support/whole-app.ts'
+import { rootKey, wholeApp } from './support/whole-app.ts'
 
 let world: World
 let client: Client
@@ -107,6 +109,97 @@ describe('the webhook-id of a delivery', () => {
       .toEqual([{ queue: 'pdfs', id: Number(header.split('_').at(-1)), state: 'dead' }])
     // the same id at another time, as after a restore
     expect((await client.search(header.replace(/_\d+_/, '_1_'))).messages).toEqual([])
+  })
+})
+
+describe('the webhookId of a pulled event', () => {
+  type Get = (path: string, accept?: string) => Promise<Response>
+
+  /** Requests to an app that has just started. */
+  function getter(key: string, options: Partial<AppOptions> = {}): Get {
+    const app = wholeApp({ db: world.db, ...options })
+    return async (path, accept = '*/*') =>
+      app.request(`/v1/streams/${path}`, { headers: { authorization: `Bearer ${key}`, accept } })
+  }
+
+  async function idsIn(response: Promise<Response>): Promise<string[]> {
+    const { events } = (await (await response).json()) as { events: { webhookId: string }[] }
+    return events.map(({ webhookId }) => webhookId)
+  }
+
+  /** Reads server-sent events up to the one with this number, from 1. */
+  async function heardIds(response: Response, count: number): Promise<string[]> {
+    let heard = ''
+    const ids = (): string[] => heard.match(/(?<="webhookId":")\w+(?=")/g) ?? []
+    for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+      heard += chunk
+      if (ids().length >= count) break
+    }
+    return ids()
+  }
+
+  it.each([
+    ['pulled', null, 0],
+    ['pulled-tenant', 'acme', 0],
+    ['pulled-format-1', null, 1_000],
+  ] as const)(
+    'W2: is the header that the receiver got, however it is read: %s',
+    async (stream, tenant, through) => {
+      world.receiver.answer({ status: 200 })
+      await world.sql('update millrace.installation set format_1_through = $1', [through])
+      await world.webhook({ stream, tenant, path: `/${stream}` })
+      await client.stream(stream).publish({ type: 'made', tenant, data: 1 })
+      const sent = await receivedId(`/${stream}`)
+      const { key } = await client.keys.create({
+        name: stream,
+        scopes: ['read'],
+        ...(tenant !== null && { tenant, streams: [stream] }),
+      })
+      expect(await idsIn(getter(rootKey)(`${stream}/search`))).toEqual([sent])
+      for (const get of [getter(rootKey), getter(key)]) {
+        for (const path of ['events', 'events?wait=1', 'consumers/books/events'])
+          expect(await idsIn(get(`${stream}/${path}`)), path).toEqual([sent])
+        expect(await heardIds(await get(`${stream}/events`, 'text/event-stream'), 1)).toEqual([sent])
+      }
+    },
+  )
+
+  it('S7: reaches a follower even if the statement that it needs is lost', async () => {
+    const spied = spyOn(world.db)
+    await world.webhook({ stream: 'followed', path: '/followed' })
+    const response = await getter(rootKey, { db: spied.db })('followed/events', 'text/event-stream')
+    spied.lose('other', 1)
+    await client.stream('followed').publish({ type: 'made', data: 1 })
+    expect(await heardIds(response, 1)).toEqual([await receivedId('/followed')])
+    expect(spied.calls('other')).toBe(2)
+  })
+
+  it("costs one statement in ten seconds, and follows a change of the installation's id", async () => {
+    const spied = spyOn(world.db)
+    let now = 0
+    const ports = { ...createSystemPorts(), clock: { ...systemClock, now: () => now } }
+    const get = getter(rootKey, { db: spied.db, ports })
+    expect(await idsIn(get('adopted/events'))).toEqual([])
+    expect(spied.calls('other')).toBe(0)
+    await client.stream('adopted').publish({ type: 'made', data: 1 })
+    const [before] = await Promise.all([1, 2, 3].map(() => idsIn(get('adopted/events'))))
+    expect(await idsIn(get('adopted/events'))).toEqual(before)
+    expect(spied.calls('other')).toBe(1)
+    await world.sql('update millrace.installation set id = gen_random_uuid()')
+    await world.webhook({ stream: 'adopted', path: '/adopted', from: 'start' })
+    const sent = await receivedId('/adopted')
+    expect([sent]).not.toEqual(before)
+    now = 10_000
+    expect(await idsIn(get('adopted/events'))).toEqual([sent])
+  })
+
+  it("doesn't keep the event from being published again, and the copy gets its own", async () => {
+    await client.stream('original').publish({ type: 'made', data: 1 })
+    const { dataText: _, ...event } = (await client.stream('original').read()).events[0]!
+    await client.stream('copy').publish(event)
+    const [copy] = (await client.stream('copy').read()).events
+    expect(copy).toMatchObject({ type: 'made', data: 1, webhookId: expect.stringMatching(/^evt_/) })
+    expect(copy!.webhookId).not.toBe(event.webhookId)
   })
 })
 

@@ -93,7 +93,7 @@ function readConsumer(options: AppOptions): Handler<'GET /v1/streams/:stream/con
     let page = await read(waitMs)
     // saving a page from before a seek would undo it
     if (waitMs > 0 && (await getOffset(db, id)) !== page.after) page = await read(0)
-    return pageResponse(c, page, page.after, {
+    return pageResponse(c, options, page, page.after, {
       after: viewOf(c).offsets.show(page.after),
       missed: page.missed,
     })

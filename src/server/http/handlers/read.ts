@@ -8,13 +8,13 @@ import {
   type ReadRange,
 } from '../../../events/streams/read-events.ts'
 import type { AppOptions } from '../context.ts'
-import { eventPageText } from '../event-page.ts'
+import { eventPageText, eventTexts } from '../event-page.ts'
 import { eventStream, lastEventId } from '../event-stream.ts'
 import { followParts } from '../follow-parts.ts'
 import { waitForPage, type LongPoll } from '../long-poll.ts'
 import { integer, list, single } from '../query.ts'
 import type { Handler } from '../resource.ts'
-import { shownPage, viewOf } from '../tenant-view.ts'
+import { shownEnd, viewOf } from '../tenant-view.ts'
 import type { RouteContext } from '../route-context.ts'
 
 /** Proxies close silent connections after a minute, some after 30 seconds. */
@@ -40,9 +40,10 @@ export function readStream(options: AppOptions): Handler<'GET /v1/streams/:strea
         ? await newestOffset(options.db, stream, named.tenant)
         : view.offsets.find(shown)
     const range = { ...named, after }
-    if (isEventStream) return eventStream(c, followParts(options), stream, range)
+    if (isEventStream) return eventStream(c, options, stream, range)
     return pageResponse(
       c,
+      options,
       await readPage(c, options, { stream, range, waitMs: waitMsOf(query) }),
       range.after,
     )
@@ -79,13 +80,16 @@ export function pageRange(query: URLSearchParams): ReadRange {
 }
 
 /** Reads a page of events after an offset, and returns it as the response. */
-export function pageResponse(
+export async function pageResponse(
   c: RouteContext,
+  options: AppOptions,
   page: EventPage,
   after?: number,
   place?: ConsumerPlace,
-): Response {
-  return c.body(eventPageText(shownPage(viewOf(c), page, after), place), 200, {
+): Promise<Response> {
+  const view = viewOf(c)
+  const events = await eventTexts(options, view, page.events)
+  return c.body(eventPageText(events, shownEnd(view, page, after), place), 200, {
     'content-type': 'application/json',
   })
 }

@@ -1,14 +1,15 @@
 import { searchEvents } from '../../../events/streams/search-events.ts'
 import type { AppOptions } from '../context.ts'
-import { eventText } from '../event-page.ts'
+import { eventTexts } from '../event-page.ts'
 import { list, single, integer } from '../query.ts'
 import type { Handler } from '../resource.ts'
+import { viewOf } from '../tenant-view.ts'
 import { jsonText } from '../verbatim.ts'
 
 /** `GET /v1/streams/{stream}/search`: events, newest first. */
-export function search({ db }: AppOptions): Handler<'GET /v1/streams/:stream/search'> {
+export function search(options: AppOptions): Handler<'GET /v1/streams/:stream/search'> {
   return async (c, query) => {
-    const { events, next } = await searchEvents(db, c.req.param('stream'), {
+    const { events, next } = await searchEvents(options.db, c.req.param('stream'), {
       before: integer(query, 'before'),
       limit: integer(query, 'limit'),
       types: list(query, 'type'),
@@ -16,6 +17,7 @@ export function search({ db }: AppOptions): Handler<'GET /v1/streams/:stream/sea
       search: single(query, 'search'),
       tenant: single(query, 'tenant'),
     })
-    return jsonText(c, `{"events":[${events.map(eventText).join(',')}],"next":${next}}`)
+    const texts = await eventTexts(options, viewOf(c), events)
+    return jsonText(c, `{"events":[${texts.join(',')}],"next":${next}}`)
   }
 }

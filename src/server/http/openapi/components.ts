@@ -61,6 +61,7 @@ export const components: Record<string, Schema> = {
     data: anyJson,
     headers: orNull(textMap),
     publishedAt: time,
+    webhookId: text,
   }),
   EventPage: object(eventPage),
   ConsumerPage: object({ ...eventPage, after: integer, missed: integer }),

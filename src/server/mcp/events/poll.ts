@@ -1,6 +1,6 @@
 import { filterMatcher } from '../../../events/streams/event-filter.ts'
 import { readEvents } from '../../../events/streams/read-events.ts'
-import { shownPage } from '../../http/tenant-view.ts'
+import { shownEnd } from '../../http/tenant-view.ts'
 import { agentEvent } from '../../../webhooks/sending/formats/format.ts'
 import { messageIds } from '../../../webhooks/signing/message-id.ts'
 import type { Call } from '../call.ts'
@@ -40,7 +40,7 @@ export async function pollEvents(call: Call): Promise<string> {
       agent: { event: name, offset: view.offsets.show(event.offset) },
     }),
   )
-  const next = String(shownPage(view, page, after).next)
+  const next = String(shownEnd(view, page, after).next)
   return resultText({ ...answer, cursor: next, hasMore: page.more }, { events: `[${events.join(',')}]` })
 }
 

@@ -1,8 +1,8 @@
 import { body, integer, list, text } from '../../../base/api/json-schema.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import { eventText } from '../../http/event-page.ts'
-import { shownPage } from '../../http/tenant-view.ts'
+import { eventTexts } from '../../http/event-page.ts'
+import { shownEnd } from '../../http/tenant-view.ts'
 import type { StoredEvent } from '../../../events/streams/event.ts'
 import { readEvents } from '../../../events/streams/read-events.ts'
 import { searchEvents } from '../../../events/streams/search-events.ts'
@@ -51,9 +51,9 @@ export const readingTools: Record<string, Tool> = {
         types: given.types,
         tenant: call.view.tenant ?? undefined,
       })
-      const { events, next } = shownPage(call.view, page, after)
+      const { next } = shownEnd(call.view, page, after)
       const more = page.more ? `there is more: read_events with "after": ${next}` : 'that was the newest'
-      return eventList(events, more)
+      return eventList(call, page.events, more)
     },
   }),
   search_events: tool({
@@ -78,9 +78,8 @@ export const readingTools: Record<string, Tool> = {
           tenant: tenant ?? undefined,
         },
       )
-      const shown = events.map((event) => ({ ...event, offset: offsets.show(event.offset) }))
       const more = next === null ? 'these are all' : `to look further back: "before": ${offsets.show(next)}`
-      return eventList(shown, more)
+      return eventList(call, events, more)
     },
   }),
   get_event: tool({
@@ -92,7 +91,7 @@ export const readingTools: Record<string, Tool> = {
     }),
     async run(call, { from = 0, ...given }) {
       const event = await findEvent(call, given)
-      return shownPart({ ...event, offset: given.offset }, from)
+      return (await eventTexts(call.options, call.view, [shownPart(event, from)])).join()
     },
   }),
   get_deliveries: tool({
@@ -132,14 +131,15 @@ async function findEvent(call: Call, given: { stream: string; offset: number }):
   return event
 }
 
-function eventList(events: readonly StoredEvent[], more: string): string {
-  return `{"events":[${events.map(shownShort).join(',')}],"more":${JSON.stringify(more)}}`
+async function eventList(call: Call, events: readonly StoredEvent[], more: string): Promise<string> {
+  const texts = await eventTexts(call.options, call.view, events.map(shownShort))
+  return `{"events":[${texts.join(',')}],"more":${JSON.stringify(more)}}`
 }
 
 /** The data as it was published, or its beginning as a string if it is long. */
-function shownShort(event: StoredEvent): string {
+function shownShort(event: StoredEvent): StoredEvent {
   const { dataText } = event
-  if (dataText.length <= shortData) return eventText(event)
+  if (dataText.length <= shortData) return event
   return withText(
     event,
     `${dataText.slice(0, shortData)}… (${dataText.length} characters; get_event shows more)`,
@@ -147,14 +147,14 @@ function shownShort(event: StoredEvent): string {
 }
 
 /** The data of one event. If it is too long for one response, it comes in parts. */
-function shownPart(event: StoredEvent, from: number): string {
+function shownPart(event: StoredEvent, from: number): StoredEvent {
   const { dataText } = event
   const end = from + longData
-  if (from === 0 && dataText.length <= end) return eventText(event)
+  if (from === 0 && dataText.length <= end) return event
   const more = `… (${dataText.length} characters; get_event with "from": ${end} shows more)`
   return withText(event, `${dataText.slice(from, end)}${end < dataText.length ? more : ''}`)
 }
 
-function withText(event: StoredEvent, shown: string): string {
-  return eventText({ ...event, dataText: JSON.stringify(shown) })
+function withText(event: StoredEvent, shown: string): StoredEvent {
+  return { ...event, dataText: JSON.stringify(shown) }
 }

@@ -52,6 +52,7 @@ export function readSuite(api: Api): void {
           data: { type: 'order.created' },
           headers: null,
           publishedAt: expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/),
+          webhookId: expect.stringMatching(/^evt_/),
         },
       ])
       expect(Math.abs(Date.parse(events[0]?.publishedAt ?? '') - Date.now())).toBeLessThan(60_000)

@@ -17,6 +17,8 @@ export const streamNotes = {
     '`type` selects types (`order.created`, `order.*`, several separated by commas), and `tenant` a ' +
       'customer. With a filter, a page can be empty even if there are more events. Continue until `next` ' +
       'reaches `horizon`.',
+    "An event's `webhookId` is the `webhook-id` header that webhooks send with it. A receiver can use it to find " +
+      'the events that it has missed.',
     'All streams share one sequence of offsets, so those of one stream have gaps. If `after` is beyond ' +
       'the last offset of the database, you get a 400 `OFFSET_AHEAD`.',
     'With `Accept: text/event-stream`, each event is a server-sent event, with its offset as the `id`. ' +
