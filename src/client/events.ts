@@ -18,7 +18,7 @@ export async function postEvents(
     method: 'POST',
     path: `/v1/streams/${segment('stream', stream)}/events`,
     body: body.text,
-    ...(body.contentType === undefined ? {} : { contentType: body.contentType }),
+    contentType: body.contentType,
     idempotencyKey,
     signal,
   })

@@ -17,7 +17,7 @@ export interface ApiRequest extends UserOption {
   query?: Record<string, string | number | boolean | undefined>
   body?: string
   /** Default `application/json`. */
-  contentType?: string
+  contentType?: string | undefined
   idempotencyKey?: string | undefined
   signal?: AbortSignal | undefined
   /** How long the server was asked to wait. This is added to the timeout. */
