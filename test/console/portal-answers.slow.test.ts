@@ -86,6 +86,58 @@ describe.skipIf(!hasBrowser)('what a portal tells its customer', { timeout }, ()
     },
   )
 
+  it('shows each receipt with the URL that got the event, as the console does, and explains a missing one', async () => {
+    const tenant = 'invoiced'
+    const { client, world } = site
+    world.receiver.answer({ status: 202 })
+    const id = await create(tenant)
+    const [oldUrl, newUrl] = [
+      `${world.receiver.url}/${tenant}`,
+      `${world.receiver.url}/${'moved'.repeat(12)}`,
+    ]
+    const send = async (type: string): Promise<number> =>
+      (await client.stream(tenant).publish({ type, tenant, data: 1 })).offset
+    const receiptsOf = async (offset: number) => (await client.webhooks.delivery(id, offset)).receipts
+    const ancient = await send('invoice.ancient')
+    await expect.poll(() => receiptsOf(ancient)).toHaveLength(1)
+    await world.sql('delete from millrace.delivery_receipts where webhook_id = $1', [id])
+    const offset = await send('invoice.sent')
+    await expect.poll(() => receiptsOf(offset)).toHaveLength(1)
+    await client.webhooks.update(id, { url: newUrl })
+    await client.webhooks.retry(id, offset)
+    await expect.poll(() => receiptsOf(offset)).toHaveLength(2)
+    const times = (await receiptsOf(offset)).map(({ at }) => at)
+
+    async function expectReceipts(page: Page, name: string): Promise<void> {
+      const rows = page.getByRole('list', { name }).getByRole('listitem')
+      await rows.nth(1).waitFor()
+      for (const [index, url] of [oldUrl, newUrl].entries()) {
+        expect(await rows.nth(index).innerText()).toMatch(new RegExp(`202[^]*${url}$`))
+        expect(await rows.nth(index).locator('time').getAttribute('datetime')).toBe(times[index])
+      }
+      await expectReadable(page)
+    }
+
+    const portal = await open(tenant, { language: 'de' })
+    await portal.getByRole('link', { name: 'moved' }).click()
+    for (const type of ['invoice.sent', 'invoice.ancient'])
+      await portal.locator('summary', { hasText: type }).click()
+    await portal.getByText('bevor wir Zustellnachweise gespeichert haben').waitFor()
+    await expectReceipts(portal, 'Zustellnachweise')
+    expectClean(portal)
+
+    const page = await site.open(`/webhooks/${id}`)
+    await page.getByRole('row', { name: /invoice\.sent.*202 .*arrived 2 times/ }).waitFor()
+    await page.getByRole('row', { name: /invoice\.ancient.*From before receipts/ }).waitFor()
+    await page.getByRole('link', { name: 'invoice.sent' }).click()
+    await expectReceipts(page, 'Receipts')
+    await page.getByRole('link', { name: 'Show in the stream' }).click()
+    await page.getByText(new RegExp(`^Response 202, .*, from ${oldUrl}$`)).waitFor()
+    await page.goto(`${site.url}/webhooks/${id}?event=${ancient}`)
+    await page.getByText('it was delivered before Millrace kept receipts').waitFor()
+    expectClean(page)
+  })
+
   it('says what a resend costs, shows its progress, and stops it without losing a new event', async () => {
     const tenant = 'resender'
     const { client, world } = site

@@ -2,7 +2,7 @@ import { useInfiniteQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { client } from '../../api.ts'
 import { DeliveryState } from '../../parts/delivery-state.tsx'
-import { splitUrl } from '../../parts/format.ts'
+import { fullTime, splitUrl } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Answer } from '../../parts/states.tsx'
 import css from './event-deliveries.module.css'
@@ -25,13 +25,22 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
           if (found.length === 0) return <p className={css.none}>No webhook asks for this event.</p>
           return (
             <ul className={css.list}>
-              {found.map(({ webhookId, url, state, trouble, attempts }) => (
+              {found.map(({ webhookId, url, state, trouble, receipts, attempts }) => (
                 <li key={webhookId}>
                   <Link to="/webhooks/$id" params={{ id: webhookId }} search={{ event: String(offset) }}>
                     {splitUrl(url).host}
                     <span>{splitUrl(url).path}</span>
                   </Link>
                   <DeliveryState state={state} />
+                  {receipts.map((receipt, index) => (
+                    <small key={index}>
+                      Response {receipt.status}, {fullTime(new Date(receipt.at))}
+                      {receipt.url !== url && `, from ${receipt.url}`}
+                    </small>
+                  ))}
+                  {state === 'delivered' && receipts.length === 0 && (
+                    <small>Delivered before Millrace kept receipts</small>
+                  )}
                   {state === 'delivered' && attempts > 1 && <small>Needed a retry</small>}
                   {trouble !== null && (
                     <small>{trouble.status === null ? trouble.error : `Response ${trouble.status}`}</small>

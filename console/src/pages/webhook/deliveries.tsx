@@ -2,6 +2,7 @@ import { Button, Checkbox, SegmentedControl } from '@mantine/core'
 import { useInfiniteQuery, type UseInfiniteQueryResult } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import IconSend from '@tabler/icons-react/icons/IconSend'
+import type { ReactNode } from 'react'
 import { client, type Delivery, type Webhook } from '../../api.ts'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
@@ -177,7 +178,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
           </tr>
         </thead>
         <tbody>
-          {deliveries.map(({ offset, type, key, publishedAt, state, trouble, attempts }) => (
+          {deliveries.map(({ offset, type, key, publishedAt, state, trouble, receipts, attempts }) => (
             <tr key={offset}>
               {canSelect && (
                 <td className={table.above}>
@@ -216,6 +217,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
                 <DeliveryState state={state} />
               </td>
               <td className={`${table.cut} ${table.wide}`}>
+                {state === 'delivered' && <LastReceipt receipts={receipts} />}
                 {trouble?.status ?? trouble?.error}{' '}
                 <span className={table.quiet}>
                   {locationIn(trouble?.error) ??
@@ -230,6 +232,20 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
           ))}
         </tbody>
       </table>
+    </>
+  )
+}
+
+function LastReceipt({ receipts }: Pick<Delivery, 'receipts'>): ReactNode {
+  const last = receipts.at(-1)
+  if (last === undefined) return <span className={table.quiet}>From before receipts</span>
+  return (
+    <>
+      {last.status}{' '}
+      <span className={table.quiet} title={`${fullTime(new Date(last.at))}, at ${last.url}`}>
+        {shortTime(new Date(last.at))}
+        {receipts.length > 1 && `, arrived ${receipts.length} times`}
+      </span>
     </>
   )
 }

@@ -20,6 +20,7 @@ import { When } from '../../parts/when.tsx'
 import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { AttemptDetails } from './attempt-details.tsx'
 import { CopyAsCurl } from './copy-as-curl.tsx'
+import { Receipts } from './receipts.tsx'
 import css from './webhook.module.css'
 
 interface DeliveryProps {
@@ -66,7 +67,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
   })
   return (
     <Answer query={delivery}>
-      {({ messageId, type, key, state, publishedAt, trouble, dataText, body }) => (
+      {({ messageId, type, key, state, publishedAt, trouble, receipts, dataText, body }) => (
         <div className={css.delivery}>
           <p className={css.facts}>
             <strong>{type ?? 'The event was deleted'}</strong>
@@ -87,13 +88,14 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             {publishedAt !== null && <span>{fullTime(new Date(publishedAt))}</span>}
           </p>
           {state === 'waiting' && <WaitsFor webhook={webhook} delivery={{ offset, key }} />}
-          {state === 'delivered' && <Repeats attempts={attempts.data?.attempts ?? []} />}
+          {state === 'delivered' && <Repeats attempts={attempts.data?.attempts ?? []} receipts={receipts} />}
           {trouble?.formatError !== undefined && (
             <section className={css.answer}>
               <h3>The format has failed</h3>
               <pre tabIndex={0}>{trouble.formatError}</pre>
             </section>
           )}
+          {type !== null && <Receipts state={state} receipts={receipts} />}
           {messageId !== null && state !== 'skipped' && (
             <section>
               <h3>webhook-id</h3>
@@ -163,9 +165,10 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
 }
 
 /** The answer to "you sent it twice". */
-function Repeats({ attempts }: { attempts: Attempt[] }): ReactNode {
-  if (attempts.length < 2) return null
-  const accepted = attempts.filter(({ outcome }) => outcome === 'delivered').length
+function Repeats({ attempts, receipts }: { attempts: Attempt[]; receipts: Delivery['receipts'] }): ReactNode {
+  const logged = attempts.filter(({ outcome }) => outcome === 'delivered').length
+  const accepted = Math.max(logged, receipts.length)
+  if (attempts.length < 2 && accepted < 2 && !receipts.some(({ attempt }) => attempt > 1)) return null
   return (
     <p>
       <b>It was sent more than once.</b>{' '}

@@ -18,6 +18,7 @@ import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
+import { Receipts } from './receipts.tsx'
 import { WaitsFor } from './waits-for.tsx'
 
 const tones: Record<Attempt['outcome'], Tone> = {
@@ -87,6 +88,7 @@ export function DeliveryDetails(props: {
         <WaitsFor endpoint={endpoint} delivery={delivery} />
       )}
       {state === 'skipped' && <Notice tone="warn" title={words.skippedHelp} />}
+      {data.type !== null && <Receipts state={data.state} receipts={data.receipts} />}
       {!isOwn && messageId !== null && (
         <section>
           <h3>webhook-id</h3>
@@ -99,7 +101,9 @@ export function DeliveryDetails(props: {
           {data.type !== null ? <Json text={data.dataText ?? 'null'} /> : <p>{t.trimmed}</p>}
         </section>
       )}
-      {data.body !== undefined && data.log.length > 0 && <ExactBody body={data.body} words={t.sent} />}
+      {data.body !== undefined && data.log.length + data.receipts.length > 0 && (
+        <ExactBody body={data.body} words={t.sent} />
+      )}
       {data.type !== null && <DeliveryAsCurl endpoint={endpoint} offset={offset} />}
       <section>
         <h3>{t.attempts}</h3>

@@ -47,6 +47,8 @@ const en = {
   onlyLatest: (count: number) => `Only the latest ${count} are shown.`,
   afterTakeover:
     'The sender was interrupted before this attempt, so your endpoint may have received this event twice.',
+  receipts: 'Receipts',
+  noReceipt: 'This event was delivered before we began to keep receipts.',
   noAttempts: 'The log has no attempts for this event.',
   emptyAnswer: 'The response was empty.',
   skippedHelp: 'This event was skipped. It is only sent if you ask for it.',
@@ -144,6 +146,8 @@ const others: Partial<Record<string, typeof en>> = {
     onlyLatest: (count) => `Nur die letzten ${count} werden angezeigt.`,
     afterTakeover:
       'Der Absender wurde vor diesem Versuch unterbrochen. Ihr Endpunkt hat dieses Ereignis daher möglicherweise zweimal erhalten.',
+    receipts: 'Zustellnachweise',
+    noReceipt: 'Dieses Ereignis wurde zugestellt, bevor wir Zustellnachweise gespeichert haben.',
     noAttempts: 'Zu diesem Ereignis ist kein Versuch gespeichert.',
     emptyAnswer: 'Die Antwort war leer.',
     skippedHelp: 'Dieses Ereignis wurde übersprungen. Es wird nur auf Wunsch gesendet.',
@@ -239,6 +243,8 @@ const others: Partial<Record<string, typeof en>> = {
     onlyLatest: (count) => `Solo se muestran los últimos ${count}.`,
     afterTakeover:
       'El remitente sufrió una interrupción antes de este intento, así que tu endpoint puede haber recibido este evento dos veces.',
+    receipts: 'Comprobantes de entrega',
+    noReceipt: 'Este evento se entregó antes de que empezáramos a guardar comprobantes.',
     noAttempts: 'No hay intentos registrados de este evento.',
     emptyAnswer: 'La respuesta estaba vacía.',
     skippedHelp: 'Este evento se omitió. Solo se envía si se solicita.',
@@ -333,6 +339,8 @@ const others: Partial<Record<string, typeof en>> = {
     onlyLatest: (count) => `Seules les ${count} dernières sont affichées.`,
     afterTakeover:
       'L’expéditeur a été interrompu avant cette tentative. Votre serveur a donc pu recevoir cet événement deux fois.',
+    receipts: 'Accusés de réception',
+    noReceipt: 'Cet événement a été reçu avant que nous conservions les accusés de réception.',
     noAttempts: 'Aucune tentative n’est enregistrée pour cet événement.',
     emptyAnswer: 'La réponse était vide.',
     skippedHelp: 'Cet événement a été ignoré. Il n’est envoyé que sur demande.',
