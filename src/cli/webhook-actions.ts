@@ -1,6 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander'
 import {
   deliveryStates,
+  type DeliveryReceipt,
   type RotatedSecret,
   type WebhookAttempt,
   type WebhookDelivery,
@@ -126,7 +127,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     50,
   )
   serverCommand(webhooks, cli, 'trace', trace)
-    .description('List the deliveries of an event to each webhook.')
+    .description('List the deliveries of an event to each webhook, with their receipts.')
     .argument('<stream>', "the event's stream")
     .argument('<offset>', "the event's offset", anyOffset)
 }
@@ -296,11 +297,11 @@ async function deliveries(call: Call<DeliveryFlags>, id: string): Promise<void> 
     page: (range) => client.webhooks.deliveries(id, { ...range, ...chosen }),
     items: (page) => page.deliveries,
     limit,
-    head: ['offset', 'published', 'state', 'type', 'key', ...troubleHead],
-    row: ({ offset, publishedAt, state, type, key, trouble }) => [
+    head: ['offset', 'published', 'state', 'type', 'key', 'receipt', ...troubleHead],
+    row: ({ offset, publishedAt, state, type, key, receipts, trouble }) => [
       ...[offset, publishedAt].map(cell),
       paintState(style, state),
-      ...[type ?? '(trimmed)', key].map(cell),
+      ...[type ?? '(trimmed)', key, firstReceipt(receipts)].map(cell),
       ...troubleCells(trouble),
     ],
     none: 'There are no such events.',
@@ -313,15 +314,25 @@ function trace({ client, list, style }: Call, stream: string, offset: number): P
   return list({
     page: (range) => client.webhooks.eventDeliveries(stream, offset, range),
     items: (page) => page.deliveries,
-    head: ['webhook', 'state', 'url', ...troubleHead],
-    row: ({ webhookId, state, url, trouble }) => [
+    head: ['webhook', 'state', 'url', 'receipts', ...troubleHead],
+    row: ({ webhookId, state, url, receipts, trouble }) => [
       webhookId,
       paintState(style, state),
       cell(url),
+      receipts.map((receipt) => cell(receiptText(receipt, url))).join(', ') || cell(null),
       ...troubleCells(trouble),
     ],
     none: 'No webhook receives this event.',
   })
+}
+
+function firstReceipt([first, ...later]: DeliveryReceipt[]): string | undefined {
+  return first && `${receiptText(first)}${later.length > 0 ? ` and ${later.length} more` : ''}`
+}
+
+/** Names the receipt's URL if it differs from the one that its row shows. */
+function receiptText({ at, status, url }: DeliveryReceipt, shownUrl = url): string {
+  return `${at} (${status}${url === shownUrl ? '' : ` from ${url}`})`
 }
 
 const troubleHead = ['attempts', 'due', 'last error']

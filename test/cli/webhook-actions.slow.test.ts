@@ -112,15 +112,15 @@ describe('millrace webhooks', () => {
     const { id, offset } = await withDeadLetter('listed')
     const listed = await webhooks('deliveries', id, '--state', 'dead')
     const [head, row, ...others] = listed.out.trim().split('\n')
-    expect(head).toMatch(/^offset +published +state +type +key +attempts +due +last error$/)
+    expect(head).toMatch(/^offset +published +state +type +key +receipt +attempts +due +last error$/)
     expect([row, others]).toEqual([
-      expect.stringMatching(new RegExp(`^${offset} +\\S+Z +dead +bad +k +1 +– +answered 400$`)),
+      expect.stringMatching(new RegExp(`^${offset} +\\S+Z +dead +bad +k +– +1 +– +answered 400$`)),
       [],
     ])
     expect((await webhooks('deliveries', id, '--state', 'waiting')).err).toBe('There are no such events.\n')
     expect((await webhooks('history', id)).out).toMatch(/webhook\.created .* key +root/)
     const traced = await webhooks('trace', 'listed', String(offset))
-    expect(traced.out).toMatch(new RegExp(`\n${id} +dead +${receiver.url}/ +1 +– +answered 400\n$`))
+    expect(traced.out).toMatch(new RegExp(`\n${id} +dead +${receiver.url}/ +– +1 +– +answered 400\n$`))
     const attempts = await webhooks('attempts', id, '--offset', String(offset))
     expect(attempts.out).toMatch(
       new RegExp(`\n\\S+Z +${offset} +1 +dead +400 +\\d+ +forwarder:\\S+ +answered 400\n$`),
@@ -129,6 +129,24 @@ describe('millrace webhooks', () => {
     const json = JSON.parse((await webhooks('attempts', id, '--json')).out) as object
     expect(json).toMatchObject({ offset, outcome: 'dead', status: 400 })
     expect(listed.out + attempts.out).not.toContain('\u001b[2J')
+  })
+
+  it('shows when an event has arrived, and the URL that got it', async () => {
+    receiver.answer({ status: 202 })
+    const [first, second] = [`${receiver.url}/first`, `${receiver.url}/second`]
+    const { id } = await client.webhooks.create({ stream: 'received', url: first })
+    const { offset } = await client.stream('received').publish({ type: 'paid', data: 1 })
+    const times = async () => (await client.webhooks.delivery(id, offset)).receipts.map(({ at }) => at)
+    const trace = async () => (await webhooks('trace', 'received', String(offset))).out
+    await expect.poll(times).toHaveLength(1)
+    await client.webhooks.update(id, { url: second })
+    expect(await trace()).toContain(`${first}  ${(await times())[0]} (202)`)
+    await client.webhooks.retry(id, offset)
+    await expect.poll(times).toHaveLength(2)
+    const [at, again] = await times()
+    expect(await trace()).toContain(`${second}  ${at} (202 from ${first}), ${again} (202)`)
+    expect((await webhooks('deliveries', id)).out).toContain(`${at} (202) and 1 more`)
+    receiver.answer({})
   })
 
   it('W1: says that an attempt came after a takeover', async () => {

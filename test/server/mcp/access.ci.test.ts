@@ -12,6 +12,7 @@ import { mcpRoutes } from '../../../src/server/mcp/mcp-routes.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
+import { startReceiver } from '../../support/receiver.ts'
 import { rpc, secret, type RpcAnswer } from './support/rpc.ts'
 import { sealer } from '../../support/encryption.ts'
 
@@ -340,6 +341,20 @@ it('opens any number of streams, and lists them in pages', async () => {
   expect(page.more).toBe('there are more: list_streams with "after": "crowd-0100"')
   const end = JSON.parse(await use(key, 'list_streams', { after: 'crowd-1000' })) as object
   expect(end).toEqual({ streams: ['crowd-1001'] })
+})
+
+it('says when an event has arrived, but not at which URL, and gives its webhook-id', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  await call('PUT', '/v1/streams/arrived/agents')
+  await call('POST', '/v1/webhooks', { stream: 'arrived', url: receiver.url })
+  const { offset } = await call('POST', '/v1/streams/arrived/events', { type: 'made', data: 1 })
+  const read = async (tool: string) =>
+    JSON.parse(await use(server.rootKey, tool, { stream: 'arrived', offset }))
+  await expect
+    .poll(async () => (await read('get_deliveries')).deliveries[0].receipts)
+    .toEqual([{ at: expect.stringMatching(/Z$/), status: 200, attempt: 1 }])
+  expect(await read('get_event')).toMatchObject({ webhookId: receiver.requests[0]!.headers['webhook-id'] })
 })
 
 it('lists all webhooks that an event went to, in pages', async () => {

@@ -95,7 +95,7 @@ export const readingTools: Record<string, Tool> = {
     },
   }),
   get_deliveries: tool({
-    description: 'Check whether an event has reached its webhooks.',
+    description: 'Check whether and when an event has reached its webhooks.',
     arguments: body({
       stream,
       offset,
@@ -107,9 +107,10 @@ export const readingTools: Record<string, Tool> = {
       const range = { tenant: view.tenant ?? undefined, limit: 50, cursor: given.after }
       const found = await listEventDeliveries(options.db, name, view.offsets.find(given.offset), range)
       // only the people who manage the webhooks should see their URLs and responses
-      const deliveries = found.deliveries.map(({ webhookId, state, trouble }) => ({
+      const deliveries = found.deliveries.map(({ webhookId, state, receipts, trouble }) => ({
         webhook: webhookId,
         state,
+        receipts: receipts.map(({ at, status, attempt }) => ({ at, status, attempt })),
         ...(trouble !== null && { attempts: trouble.attempts, dueAt: trouble.dueAt }),
       }))
       return JSON.stringify({
