@@ -1,6 +1,10 @@
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { bigint, pgTable, text } from 'drizzle-orm/pg-core'
 import { expect, it, onTestFinished } from 'vitest'
+import { createClient, type ClientOptions } from '../../../src/client/client.ts'
 import { call, useApps } from '../../app/support/apps.ts'
 import { startReceiver } from '../../support/receiver.ts'
+import { blocksOf } from './support/code-blocks.ts'
 import { recipeOf, runRecipe } from './support/run-recipe.ts'
 
 const apps = useApps()
@@ -72,4 +76,66 @@ it('a customer pulls its own events with their headers, and nothing else', async
   })
   for (const other of ['/v1/streams/internal/events', '/v1/webhooks'])
     expect((await get(other)).status).toBe(403)
+})
+
+it('the join from a table of invoices says when and where INV-1042 has arrived', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  receiver.answer({ status: 202 })
+  const app = apps.create()
+  const events = app.stream('events')
+  const { webhooks } = app.store
+  const db = drizzle({ connection: { connectionString: apps.url(), options: '-c search_path=public' } })
+  onTestFinished(() => db.$client.end())
+  await db.execute('create table invoices (number text, customer text, event_offset bigint)')
+  const invoices = pgTable('invoices', {
+    number: text('number'),
+    customer: text('customer'),
+    eventOffset: bigint('event_offset', { mode: 'number' }),
+  })
+  const [first, moved] = [`${receiver.url}/first`, `${receiver.url}/moved`]
+  const { id } = await webhooks.create({ stream: 'events', tenant: 'org_123', url: first })
+  const own = await webhooks.create({ stream: 'events', allTenants: true, url: `${receiver.url}/own` })
+  const join = recipeOf('webhooks/index.md', 'event_receipts')
+  expect(blocksOf('README.md').map(({ code }) => code)).toContain(join)
+  const arrivals = async () => (await db.$client.query(join)).rows
+
+  await runRecipe(recipeOf('webhooks/index.md', 'const invoice'), { db, events, invoices }, 'invoice')
+  expect(await arrivals()).toEqual([{ delivered_at: null, status: null, url: null }])
+  await app.start()
+  const receipt = { delivered_at: expect.any(Date), status: 202, url: first }
+  await expect.poll(arrivals).toEqual([receipt])
+  await webhooks.update(id, { url: moved })
+  const [invoice] = await db.select().from(invoices)
+  await webhooks.retry(id, invoice!.eventOffset!)
+  await expect.poll(arrivals).toEqual([receipt, { ...receipt, url: moved }])
+  await webhooks.delete(own.id)
+})
+
+it('a customer who checks for missed events finds just those, on every page', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  const app = apps.create()
+  const tenant = 'reconciling'
+  await app.store.webhooks.create({ stream: 'events', tenant, url: receiver.url })
+  const { key } = await app.store.keys.create({ name: tenant, scopes: ['read'], tenant, streams: ['events'] })
+  const events = app.store.stream('events')
+  await events.publishMany(Array.from({ length: 110 }, (_, data) => ({ type: 'a', tenant, data })))
+  await events.publish({ type: 'a', tenant: 'other', data: 0 })
+  await app.start()
+  const lost = [5, 107]
+  const kept = (await receiver.waitFor(110)).filter(
+    ({ body }) => !lost.includes(JSON.parse(String(body)).data),
+  )
+  const missed: unknown[] = []
+  const customer = {
+    createClient: (options: ClientOptions) =>
+      createClient({ ...options, fetch: async (to, init) => app.fetch(new Request(to, init)) }),
+    url: 'http://app.test/millrace',
+    key,
+    handledIds: new Set(kept.map(({ headers }) => headers['webhook-id'])),
+    handle: ({ data }: { data: unknown }) => missed.push(data),
+  }
+  await runRecipe(recipeOf('webhooks/recover.md', 'handledIds'), customer, 'after')
+  expect(missed).toEqual(lost)
 })

@@ -44,6 +44,9 @@ export const scripts = {
 
 /** The others, by the reason why they have no scene. */
 export const withoutScene: Record<string, Sample[]> = {
+  'it saves no position, and skips what was handled; `customer-recipes.ci.test.ts` runs it': [
+    ['webhooks/recover.md', 'handledIds'],
+  ],
   'the loop is inside a job, whose run has one worker at a time and continues at its last step': [
     ['choosing/migrate-inngest.md', 'for (const page of'],
     ['jobs/concurrency.md', 'for (const paragraph of'],
