@@ -32,8 +32,8 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
                     <span>{splitUrl(url).path}</span>
                   </Link>
                   <DeliveryState state={state} />
-                  {receipts.map((receipt, index) => (
-                    <small key={index}>
+                  {receipts.map((receipt) => (
+                    <small key={receipt.at}>
                       Response {receipt.status}, {fullTime(new Date(receipt.at))}
                       {receipt.url !== url && `, from ${receipt.url}`}
                     </small>

@@ -15,8 +15,8 @@ export function Receipts({ state, receipts }: Pick<Delivery, 'state' | 'receipts
         <p className={table.quiet}>None: it was delivered before Millrace kept receipts.</p>
       ) : (
         <ol className={css.attempts} aria-label="Receipts">
-          {receipts.map(({ at, status, attempt, url }, index) => (
-            <li key={index}>
+          {receipts.map(({ at, status, attempt, url }) => (
+            <li key={at}>
               <p className={css.facts}>
                 <Status tone="good">Response {status}</Status>
                 <time dateTime={at}>{fullTime(new Date(at))}</time>

@@ -19,8 +19,8 @@ export function Receipts({ state, receipts }: Pick<Delivery, 'state' | 'receipts
         <p className={list.quiet}>{words.noReceipt}</p>
       ) : (
         <ol className={css.attempts} aria-label={words.receipts}>
-          {receipts.map(({ at, status, attempt, url }, index) => (
-            <li key={index}>
+          {receipts.map(({ at, status, attempt, url }) => (
+            <li key={at}>
               <div className={css.line}>
                 <Status tone="good">{t.answered(status)}</Status>
                 <span>
