@@ -5,7 +5,6 @@ CREATE OR REPLACE FUNCTION "millrace"."storable_json"(p_data text, p_type regtyp
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_text text COLLATE "C";
-  v_brackets text COLLATE "C";
 BEGIN
   IF p_type <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
     RAISE EXCEPTION 'data must be text, json or jsonb: convert other values with to_jsonb()' USING ERRCODE = '22023';
@@ -16,18 +15,10 @@ BEGIN
   IF octet_length(v_text) > 4194304 THEN
     RAISE EXCEPTION 'data is larger than 4 MiB' USING ERRCODE = '22023';
   END IF;
-  IF octet_length(v_text) - octet_length(replace(replace(v_text, '[', ''), '{', '')) > 512 THEN
-    SELECT translate(regexp_replace(string_agg(p.part, '' ORDER BY p.place), '[^][{}]+', '', 'g'), '{}', '[]')
-      INTO v_brackets
-      FROM string_to_table(replace(replace(v_text::json::text, E'\\\\', ''), E'\\"', ''), '"')
-        WITH ORDINALITY AS p (part, place)
-      WHERE p.place % 2 = 1;
-    -- each round removes the innermost level
-    FOR v_level IN 1..512 LOOP
-      v_brackets := replace(v_brackets, '[]', '');
-      EXIT WHEN v_brackets = '';
-    END LOOP;
-    PERFORM "millrace"."assert_argument"(v_brackets = '', 'data is nested deeper than 512 levels');
+  -- the length saves small data a call, and the cast reports unpaired brackets as a syntax error
+  IF octet_length(v_text) > 1024 AND "millrace"."is_deeper_than"(v_text, 512) THEN
+    PERFORM v_text::json;
+    PERFORM "millrace"."assert_argument"(false, 'data is nested deeper than 512 levels');
   END IF;
   RETURN v_text;
 END

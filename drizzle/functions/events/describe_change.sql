@@ -14,13 +14,25 @@ CREATE OR REPLACE FUNCTION "millrace"."describe_change"(
 )
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_row text[] := coalesce(p_new, p_old);
+  v_row text[];
   v_old text;
   v_new text;
   v_missing text[];
   -- places in p_new, and negated ones in p_old
   v_left_out integer[];
 BEGIN
+  -- An event has at most 512 levels, of which two are around the values. A deeper value is left out like one that can't be read.
+  IF greatest(pg_column_size(p_old), pg_column_size(p_new)) > 1020 THEN
+    FOR i IN 1..p_listed LOOP
+      IF octet_length(p_new[i]) > 1020 AND "millrace"."is_deeper_than"(p_new[i], 510) THEN
+        p_new[i] := NULL;
+      END IF;
+      IF octet_length(p_old[i]) > 1020 AND "millrace"."is_deeper_than"(p_old[i], 510) THEN
+        p_old[i] := NULL;
+      END IF;
+    END LOOP;
+  END IF;
+  v_row := coalesce(p_new, p_old);
   -- Values stay as far as they fit into the 1 MiB that receivers expect: new ones before old ones, the smallest first.
   IF array_position(v_row, NULL) > 0 OR array_position(p_old, NULL) > 0
       OR greatest(pg_column_size(p_old), pg_column_size(p_new)) > 400000 THEN

@@ -136,10 +136,22 @@ type Test = (value: unknown) => boolean
 function testOf(pattern: FilterPattern): Test {
   if (Array.isArray(pattern)) return alternativesTest(pattern)
   const fields = Object.entries(pattern).map(([name, part]) => [name, testOf(part)] as const)
-  const test: Test = (value) =>
-    // in a list of objects, a single object has to match all fields
-    Array.isArray(value) ? value.some(test) : fields.every(([name, of]) => of(fieldOf(value, name)))
-  return test
+  // in a list of objects, a single object has to match all fields
+  return anyItem((value) => fields.every(([name, of]) => of(fieldOf(value, name))))
+}
+
+/** A list matches if any of its items does. This doesn't recurse, because a stored event can nest more lists than the stack holds (D6). */
+function anyItem(test: Test): Test {
+  return (value) => {
+    if (!Array.isArray(value)) return test(value)
+    const lists: unknown[][] = [value]
+    for (const list of lists)
+      for (const item of list) {
+        if (Array.isArray(item)) lists.push(item)
+        else if (test(item)) return true
+      }
+    return false
+  }
 }
 
 function alternativesTest(alternatives: readonly FilterAlternative[]): Test {
@@ -151,9 +163,7 @@ function alternativesTest(alternatives: readonly FilterAlternative[]): Test {
     else if ('exists' in one) exists.push(one.exists)
     else others.push(operatorTest(one))
   }
-  // a list matches if any of its items does
-  const test: Test = (value) =>
-    Array.isArray(value) ? value.some(test) : plain.has(value) || others.some((matches) => matches(value))
+  const test = anyItem((value) => plain.has(value) || others.some((matches) => matches(value)))
   return (value) => exists.includes(value !== undefined) || test(value)
 }
 

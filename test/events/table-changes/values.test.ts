@@ -110,3 +110,23 @@ describe('a value is exact', () => {
     expect(await read('extended')).toMatchObject([{ data }, { data }])
   })
 })
+
+it('T4, D6: leaves out a value that would nest its event deeper than 512 levels', async () => {
+  const lists = (levels: number) => '['.repeat(levels) + ']'.repeat(levels)
+  const values = [lists(510), lists(511), lists(9_000), `[${'{},'.repeat(600)}"\\"${'['.repeat(600)}"]`]
+  await run(`create table nested (id int primary key, doc jsonb, note text default 'kept');
+    select millrace.watch_table('nested', stream => 'nested', columns => '{doc,note}')`)
+  for (const [id, doc] of values.entries()) await run('insert into nested values ($1, $2)', [id, doc])
+  await run(`update nested set doc = '1' where id = 2`)
+  const whole = (doc: string) => ({ new: { doc: JSON.parse(doc), note: 'kept' } })
+  const without = { missing: ['doc'], new: { note: 'kept' } }
+  const events = await read('nested')
+  expect(events.map(({ data }) => 'missing' in (data as object))).toEqual([false, true, true, false, true])
+  expect(events.map(({ data }) => data)).toEqual([
+    whole(values[0]!),
+    without,
+    without,
+    whole(values[3]!),
+    { missing: ['doc'], ...whole('1'), old: {} },
+  ])
+})
