@@ -18,15 +18,19 @@ BEGIN
     RETURN true;
   END IF;
   EXECUTE p_work USING p_name, p_numbers;
+  -- Deferred constraints and triggers would otherwise only refuse the commit. The rollback defers them again.
+  SET CONSTRAINTS ALL IMMEDIATE;
   RAISE SQLSTATE 'MR000';
 EXCEPTION
   WHEN SQLSTATE 'MR000' THEN
     -- whether a webhook's outcomes can be saved only shows later
     DELETE FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name AND p_kind <> 'webhook';
     RETURN true;
-  WHEN OTHERS THEN
-    -- an outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault
-    IF SQLSTATE ~ '^(08|0A|2[56]|40|42(?!P10)|5[378]|55006|72|XX|MR00[134])' THEN
+  -- OTHERS leaves out a trigger's ASSERT
+  WHEN OTHERS OR assert_failure THEN
+    -- An outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault. Whatever `isRefusal` in
+    -- src/base/errors accepts must not be raised here, or the repeat would fail for all items.
+    IF SQLSTATE ~ '^(08|0A000|25006|25P0[2-4]|26|40|42501|42703|42P0[15]|5[378]|55006|72|XX000|MR00[134])' THEN
       RAISE;
     -- nor is the lock of a migration or of CREATE INDEX, which the caller outwaits
     ELSIF SQLSTATE = '55P03' AND EXISTS (

@@ -114,3 +114,38 @@ it.each(['delivery_receipts', 'attempts', 'deliveries'])(
     expect(await world.sql('select from millrace.set_aside')).toEqual([])
   },
 )
+
+it('D6: a stored event with 9,000 nested lists stops no webhook with a filter', async () => {
+  await world.webhook({ path: '/all', filter: { data: { new: { doc: [1] } } } })
+  const inLists = (item: string) => '['.repeat(9_000) + item + ']'.repeat(9_000)
+  const changes = { value: `{"doc":${inLists('1')}}`, object: inLists('{"doc":1}'), flat: '{"doc":1}' }
+  await world.publishFor(Object.keys(changes))
+  for (const [tenant, change] of Object.entries(changes))
+    await world.sql('update millrace.events set data = $2 where tenant = $1', [tenant, `{"new":${change}}`])
+  world.start()
+  await expect.poll(() => requestsTo('/all').length, { timeout: 10_000 }).toBe(3)
+})
+
+const trigger = (kind: string, timing: string, statement: string) => `
+  create function public.refuse() returns trigger language plpgsql as $$
+    begin if new.tenant = 'bad' then ${statement}; end if; return new; end $$;
+  create ${kind} trigger refuse after update on millrace.webhooks ${timing} for each row execute function public.refuse()`
+
+it.for([
+  ['a deferred trigger', 'P0001', trigger('constraint', 'initially deferred', `raise 'no'`)],
+  ['an assertion', 'P0004', trigger('', '', 'assert false')],
+  ['a mistake in a branch of a trigger', '42883', trigger('', '', 'perform new.tenant + 1')],
+  [
+    'a constraint on the token',
+    '23514',
+    `alter table millrace.webhooks add check (tenant <> 'bad' or lease_token is null)`,
+  ],
+] as const)('D6: a webhook whose lease fails by %s is set aside alone', async ([, state, statement]) => {
+  await world.sql(statement)
+  await world.publishFor(['bad', 'good'])
+  world.start()
+  await expect.poll(() => requestsTo('/good').length, { timeout: 10_000 }).toBe(1)
+  expect(await world.sql(`select name, sql_state from millrace.set_aside where kind = 'webhook'`)).toEqual([
+    { name: troubled, sql_state: state },
+  ])
+})
