@@ -26,8 +26,11 @@ BEGIN
   -- locks the stream before its webhooks, in the same order as closing it to agents
   UPDATE "millrace"."streams" s SET trimmed_through = v_last WHERE s.id = p_stream_id AND s.agents AND s.trimmed_through < v_last;
   SELECT array_agg(o.o_kind) AS kinds, array_agg(o.o_tenant) AS tenants, array_agg(o.o_name) AS names, array_agg(o.o_offset) AS places,
-      array_agg(cardinality(o.o_offsets)) AS counts, array_agg(o.o_offsets[cardinality(o.o_offsets)]) AS lasts
-    INTO v_losses FROM "millrace"."owed_events"(p_stream_id, p_offsets, p_tenants, false) o;
+      array_agg(cardinality(m.offsets)) AS counts, array_agg(m.offsets[cardinality(m.offsets)]) AS lasts
+    INTO v_losses FROM "millrace"."owed_events"(p_stream_id, p_offsets, p_tenants, false) o
+    CROSS JOIN LATERAL (
+      SELECT CASE o.o_kind WHEN 'webhook' THEN "millrace"."without_repeats"(o.o_name, o.o_offsets) ELSE o.o_offsets END AS offsets OFFSET 0) m
+    WHERE m.offsets <> '{}';
   IF v_losses.names IS NOT NULL THEN
     PERFORM pg_advisory_xact_lock_shared(v_retention);
     WITH noted AS (

@@ -1,17 +1,23 @@
--- Ends a webhook's resend, and its lease (W23). The events that the resend has sent stay delivered, and all others are again what they were
+-- Ends a webhook's resend (W23). The events that the resend has sent stay delivered, and all others are again what they were
 -- before the seek. Returns whether a resend was running.
 --
 -- The rows that the resend has written up to p_kept_through stay, because a seek keeps earlier retries. So do those of events that the
 -- webhook owes anyway.
+--
+-- The lease stays, so that its worker can save the new events that it has sent. That worker notices the version, and without_dropped_rows
+-- keeps it from writing the repeats again. The lease only ends if the worker's next save could undo what is restored here.
 CREATE OR REPLACE FUNCTION "millrace"."end_resend"(p_id text, p_kept_through bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
+  -- harmlessStep of src/webhooks/engine/claim/versions.ts
+  v_harmless_step CONSTANT integer := 65536;
   v_webhook record;
   v_resend record;
   v_dropped bigint[];
   v_undone_after bigint;
   v_offset bigint;
+  v_keeps_lease boolean;
 BEGIN
   SELECT w.stream_id, w."offset", w.settled::jsonb AS settled, w.resend INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
   IF "millrace"."resend_of"(p_id, 1) IS NULL THEN
@@ -47,9 +53,15 @@ BEGIN
   END IF;
   DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" = ANY (v_dropped);
   v_offset := greatest(v_webhook."offset", v_resend.origin);
+  -- the worker would overwrite `settled`, and could give the unit of a restored retry a second head
+  v_keeps_lease := "millrace"."join_settled"(v_offset, v_resend.settled, NULL) IS NULL AND NOT EXISTS (
+    SELECT FROM "millrace"."saved_deliveries" s
+      WHERE s.webhook_id = p_id AND s.is_owed AND s.delivery IS NOT NULL
+        AND (SELECT true FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" = s."offset") IS NULL);
   UPDATE "millrace"."webhooks" w
     SET "offset" = v_offset, settled = "millrace"."join_settled"(v_offset, v_resend.settled, v_webhook.settled), resend = NULL,
-      lease_token = NULL, lease_until = NULL, lease_version = w.lease_version + 1, updated_at = clock_timestamp()
+      lease_token = CASE WHEN v_keeps_lease THEN w.lease_token END, lease_until = CASE WHEN v_keeps_lease THEN w.lease_until END,
+      lease_version = w.lease_version + CASE WHEN v_keeps_lease THEN v_harmless_step ELSE 1 END, updated_at = clock_timestamp()
     WHERE w.id = p_id;
   PERFORM "millrace"."restore_deliveries"(p_id);
   PERFORM "millrace"."settle_webhook"(p_id);

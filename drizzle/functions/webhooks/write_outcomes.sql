@@ -69,6 +69,9 @@ BEGIN
   IF v_held.o_not_healthy IS NOT NULL OR coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
     LOCK TABLE "millrace"."attempts", "millrace"."deliveries", "millrace"."failed_events" IN ROW EXCLUSIVE MODE;
   END IF;
+  IF p_rows IS NOT NULL THEN
+    p_rows := "millrace"."without_dropped_rows"(p_ids, p_flags, p_versions, p_rows);
+  END IF;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
     SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_rows, p_flags, p_disable, p_log);
     -- The log says which events have used their last attempt. A dead letter that isn't in the log

@@ -27,9 +27,10 @@ export async function continueScans(db: Db, mayGoOn: () => boolean = () => true)
 
 /** An SQL condition: whether a scan is due that has something to read. */
 export function scansAreDue({ tables }: Db): SQL {
-  const { scans, deliveries, deliveryReceipts, failedEvents, formerUrls, readerStates } = tables
+  const { scans, deliveries, deliveryReceipts, failedEvents, formerUrls, readerStates, savedDeliveries } = tables
   return sql`exists (select from ${scans} s where s.due_at <= now() and case s.name
     when 'deliveries' then (select min(d.webhook_id) from ${deliveries} d) is not null
+      or (select min(d.webhook_id) from ${savedDeliveries} d) is not null
     when 'failed events' then (select min(f.at) from ${failedEvents} f) is not null
     when 'receipts' then coalesce(
       (select min(r.webhook_id) from ${deliveryReceipts} r), (select min(u.webhook_id) from ${formerUrls} u)) is not null

@@ -8,8 +8,8 @@ import { getWebhook, noWebhook } from './get-webhook.ts'
 import { isWebhookId } from './webhook-id.ts'
 
 /**
- * Ends a webhook's resend, if one is running, and returns the webhook (W23). The current lease ends, although requests in
- * flight can still arrive. Two statements.
+ * Ends a webhook's resend, if one is running, and returns the webhook (W23). Requests in flight can still
+ * arrive. Two statements.
  *
  * @throws NOT_FOUND
  */

@@ -618,6 +618,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('seek_webhook', 'none', 0, false)
     await call('owe_deliveries', 'none', 1, null, null)
     await call('forget_resends', 1)
+    await call('without_repeats', 'none', [1])
+    await call('without_dropped_rows', ['none'], {}, [1], '[]')
     await call('give_up_delivery', 'none', 0, true, 1)
     const [leases, flags] = [[[false], [false], [false]], { w: ['failed'] }]
     const ends = ['{"w":"why"}', '{"w":{"to":9,"open":[3]}}']
@@ -756,6 +758,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['should_hand_over', 'other_watch_roles']) await call(name, 'mine.t', 10)
     await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')
+    await call('is_deeper_than', '[[]]', 1)
     await call('note_taken_refusal', 'none', 1)
     await call('unwatch_table', 'mine.t')
     for (const inner of [

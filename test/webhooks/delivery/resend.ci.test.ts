@@ -1,7 +1,10 @@
 import { randomUUID } from 'node:crypto'
+import { sql } from 'drizzle-orm'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import type { WebhookInput } from '../../../src/base/api/webhook.ts'
+import { runQuery } from '../../../src/postgres/db/run.ts'
+import { scansAreDue } from '../../../src/webhooks/registry/daily-scans.ts'
 import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
 
@@ -112,6 +115,48 @@ it('W23: a stop ends a resend that waits behind a failure, so that new events go
   expect(await arriving()).toEqual([4])
   expect(await states()).toBe('delivered delivered dead delivered delivered')
   expect((await webhooks.history(id)).map(({ fields }) => fields.join())).toEqual(['offset', 'offset', ''])
+})
+
+it.for([
+  ['waits for its retry', { status: 500 }, 3_000],
+  ['is under way, and then fails', { status: 500, afterMs: 900 }, 200],
+  ['is under way, and then fails for good', { status: 422, afterMs: 900 }, 200],
+] as const)('W1, W23: a stop repeats no new event while a repeat %s', async ([, answer, beforeMs]) => {
+  const { platform, webhooks, id, publish, states, arriving } = await start(2)
+  const publishNew = (from: number) =>
+    platform.publish(numbered(20, (n) => ({ data: from + n, key: `new ${n % 4}`, tenant: 'acme' })))
+  platform.endpoints.answer = ({ data }) => (data === 0 ? answer : { afterMs: 50 })
+  await webhooks.seek(id, { offset: 0 })
+  await platform.advance(beforeMs)
+  await publish(2)
+  await publishNew(10)
+  await platform.advance(160)
+  expect((await webhooks.get(id)).resend).not.toBeNull()
+  await platform.time.finish(webhooks.stopResend(id))
+  await publishNew(30)
+  const arrived = (await arriving(2 * hour)).filter((data) => data !== 1).toSorted((a, b) => a - b)
+  expect(arrived).toEqual([0, 2, ...Array.from({ length: 40 }, (_, n) => 10 + n)])
+  expect(await states()).toMatch(/^(delivered ?){43}$/)
+})
+
+it('U3: an event that is deleted during a resend only counts as missed if it has never arrived', async () => {
+  const { platform, webhooks, id, publish, pause, arriving } = await start(4, {}, [1])
+  const orders = platform.store.stream('orders')
+  await pause()
+  await publish(4)
+  await webhooks.resume(id, { skipWaiting: true })
+  await publish(5)
+  await arriving()
+  await pause()
+  await webhooks.seek(id, { offset: 0 })
+  await publish(6)
+  const missed: number[] = []
+  for (const { offset } of (await orders.read()).events) {
+    await platform.time.finish(orders.trim(offset))
+    missed.push((await webhooks.get(id)).missed)
+  }
+  // the dead letter, the skipped event and the new one
+  expect(missed).toEqual([0, 1, 1, 1, 2, 2, 3])
 })
 
 it('W23: a stop keeps apart what was sent and what was not, from before the webhook existed', async () => {
@@ -261,23 +306,31 @@ it.for(['events', 'saved_deliveries'])('a role without grants on %s can still se
   }
 })
 
-it('the clean-up deletes what a resend has saved once it is over, and not before', async () => {
-  const { platform, webhooks, id, pause } = await start(3, {}, [1])
-  const savedAfterScan = async (): Promise<number> => {
-    await platform.sql(`update millrace.scans set due_at = now() where name = 'deliveries'`)
-    await platform.sql('select millrace.continue_scans(100)')
-    return (await platform.sql('select from millrace.saved_deliveries')).length
-  }
-  await platform.sql(
-    `insert into millrace.scans (name, due_at) values ('deliveries', now()) on conflict do nothing`,
-  )
-  await pause()
-  await webhooks.seek(id, { offset: 0 })
-  expect(await savedAfterScan()).toBe(1)
-  await webhooks.resume(id)
-  await platform.advance(10_000)
-  expect(await savedAfterScan()).toBe(0)
-})
+it.for([[[1]], [[]]])(
+  'the clean-up forgets a resend once it is over, and not before (dead: %j)',
+  async ([dead]) => {
+    const { platform, webhooks, id, pause } = await start(3, {}, dead)
+    const savedAfterScan = async (): Promise<unknown> => {
+      await platform.sql(`update millrace.scans set due_at = now() where name = 'deliveries'`)
+      const { db } = platform.quietStore
+      await platform.sql(`update millrace.scans set due_at = 'infinity' where name <> 'deliveries'`)
+      const [scans] = await runQuery<{ due: boolean }>(db, sql`select ${scansAreDue(db)} as due`)
+      if (scans!.due) await platform.sql('select millrace.continue_scans(100)')
+      const [saved] = await platform.sql(`select count(*)::int as rows, count(delivery)::int as deliveries,
+      (select count(resend)::int from millrace.webhooks) as resends from millrace.saved_deliveries`)
+      return saved
+    }
+    await platform.sql(
+      `insert into millrace.scans (name, due_at) values ('deliveries', now()) on conflict do nothing`,
+    )
+    await pause()
+    await webhooks.seek(id, { offset: 0 })
+    expect(await savedAfterScan()).toMatchObject({ deliveries: dead!.length, resends: 1 })
+    await webhooks.resume(id)
+    await platform.advance(10_000)
+    expect(await savedAfterScan()).toEqual({ rows: 0, deliveries: 0, resends: 0 })
+  },
+)
 
 it('a second webhook backfills with the same ids, and delays no new event', async () => {
   const { platform, webhooks, id, publish } = await start(30, { rateLimit: 2 })
