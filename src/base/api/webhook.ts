@@ -93,7 +93,7 @@ export interface WebhookSettings {
    * limit.
    */
   rateLimit: number | null
-  /** Headers to send with each request: at most 32, 4 KiB in total. `authorization` and `cookie` become `secretHeaders`. Put other credentials there yourself. */
+  /** Headers to send with each request: at most 32, 4 KiB in total. `authorization` and `cookie` become `secretHeaders`. Put other credentials there yourself. `content-type` can only be `application/json; charset=utf-8`. */
   headers: Record<string, string>
   /**
    * Also sends the `headers` that each event was published with, as HTTP headers: up to 32, and 4 KiB. It skips

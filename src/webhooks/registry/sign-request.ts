@@ -90,7 +90,7 @@ function withoutSecrets(request: SendRequest, webhook: ClaimedWebhook): SignedRe
   const signed: SignedRequest = { headers: {}, body, omittedHeaders: [] }
   for (const [spelled, value] of Object.entries(spelledHeaders(request))) {
     const name = spelled.toLowerCase()
-    if (Object.hasOwn(webhook.headers, name)) continue
+    if (Object.hasOwn(webhook.headers, name) && name !== 'content-type') continue
     if ((secretName.test(name) && !prefixed.has(name)) || hasSecret(value))
       signed.omittedHeaders.push(spelled)
     else signed.headers[spelled] = value

@@ -10,11 +10,14 @@ const token = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 /** Printable ASCII, which every HTTP stack passes on unchanged. */
 const printable = /^[\x20-\x7e]*$/
 
+/** The only `content-type` that a webhook may set. It says no more than `application/json`, because every body is UTF-8. */
+const jsonWithCharset = /^application\/json; ?charset=utf-8$/i
+
 /** Headers that control routing, message length or the connection. */
 const forbidden = new Set([
   'host',
   'content-length',
-  'content-type', // the format of the webhook decides
+  'content-type', // the format decides, and a webhook can only add the charset
   'content-encoding',
   'accept-encoding',
   'connection',
@@ -115,14 +118,24 @@ export function isFormatHeader(spelled: string): boolean {
   return token.test(spelled) && name !== '__proto__' && (name === 'content-type' || !isReserved)
 }
 
-/** The headers of a format without those that the webhook has itself, such as its credentials (W9). */
+/**
+ * The headers of a format without those that the webhook has itself, such as its credentials (W9). The format keeps a
+ * `content-type` other than plain JSON, because it describes the body.
+ */
 export function withoutTaken(
   headers: Record<string, string>,
   ofWebhook: Readonly<Record<string, string>>,
 ): Record<string, string> {
-  const taken = Object.keys(ofWebhook).map(asRead)
+  const taken = Object.keys(ofWebhook)
+    .filter((name) => name !== 'content-type' || headers[name] === 'application/json')
+    .map(asRead)
   if (taken.length === 0) return headers
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !taken.includes(asRead(name))))
+}
+
+/** The `content-type` of a request. The webhook's own only replaces plain JSON, to which it adds the charset. */
+export function contentTypeOf(ofFormat: string, ofWebhook: Readonly<Record<string, string>>): string {
+  return ofFormat === 'application/json' ? (ofWebhook['content-type'] ?? ofFormat) : ofFormat
 }
 
 function isOpen(read: string): boolean {
@@ -134,6 +147,13 @@ function checkHeader(given: string, value: unknown, parent: string): [string, st
   // the name itself may be anything, so it stays out of the message until it is known to be a token
   if (!token.test(name)) throw invalidInput(parent, 'has an entry that is not a valid header name')
   const field = `${parent}.${name}`
+  if (name === 'content-type') {
+    if (typeof value === 'string' && jsonWithCharset.test(value)) return [name, value]
+    throw invalidInput(
+      field,
+      'can only be "application/json; charset=utf-8": for another type, give the webhook a format of your own',
+    )
+  }
   if (!isOpen(asRead(name))) throw invalidInput(field, 'cannot be set')
   if (typeof value !== 'string') throw invalidInput(field, 'must be a string')
   if (!printable.test(value)) throw invalidInput(field, 'must be printable ASCII')

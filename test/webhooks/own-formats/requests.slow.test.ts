@@ -118,6 +118,25 @@ it('retryAll sends at once what has waited for a failing format', async () => {
   expect(sent()).toHaveLength(3)
 })
 
+const withCharset = { 'Content-Type': 'application/json; charset=UTF-8' }
+
+it.for([
+  [{ format: 'standard', headers: withCharset }, undefined, withCharset['Content-Type']],
+  [{ format: 'raw', secretHeaders: withCharset }, undefined, withCharset['Content-Type']],
+  [{ format: 'cloudevents', headers: withCharset }, undefined, 'application/cloudevents+json; charset=utf-8'],
+  [{ headers: withCharset }, undefined, withCharset['Content-Type']],
+  [{ headers: withCharset }, 'application/json', withCharset['Content-Type']],
+  [{ headers: withCharset }, 'text/plain', 'text/plain'],
+] as const)(
+  "a webhook's content type only adds the charset to plain JSON (%j)",
+  async ([input, own, expected]) => {
+    format = () => ({ body: '{}', headers: { 'Content-Type': own } })
+    await create(input)
+    await place()
+    expect(sent()).toMatchObject([{ headers: { 'content-type': expected } }])
+  },
+)
+
 it('sends a form, with the content type and the user agent of the format', async () => {
   const headers = {
     'Content-Type': 'application/x-www-form-urlencoded',

@@ -46,6 +46,19 @@ describe('validateCustomHeaders', () => {
     expect(() => validateCustomHeaders({ [name]: 'x' })).toThrow(refused(`headers.${name.toLowerCase()}`))
   })
 
+  it('only takes a content type that adds the charset, and names that one', () => {
+    for (const value of ['application/json; charset=utf-8', 'application/json;charset=UTF-8'])
+      expect(validateCustomHeaders({ 'Content-Type': value })).toEqual({ 'content-type': value })
+    for (const value of [
+      'text/plain; charset=utf-8',
+      'application/json; charset=utf-16',
+      'application/json; charset=utf-8\n',
+    ])
+      expect(() => validateCustomHeaders({ 'Content-Type': value })).toThrow(
+        '"application/json; charset=utf-8"',
+      )
+  })
+
   it.each(['', 'a b', 'a:b', 'a\r\nb', ':path', 'é', 'a\u0000'])('refuses the name %j', (name) => {
     expect(() => validateCustomHeaders({ [name]: 'x' })).toThrow(refused('headers'))
   })

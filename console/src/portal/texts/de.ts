@@ -121,7 +121,7 @@ export const texts: Texts = {
   badAuth:
     'Prüfen Sie die Authentifizierung. Der Benutzername darf keinen Doppelpunkt enthalten. Verwenden Sie nur eines: diese Einstellung, ein Passwort in der URL oder einen Authorization-Header.',
   badHeaders:
-    'Schreiben Sie jeden Header als Name: Wert, in ASCII. Namen wie Host, Content-Type und webhook-id sind reserviert.',
+    'Schreiben Sie jeden Header als Name: Wert, in ASCII. Namen wie Host und webhook-id sind reserviert. Content-Type kann nur application/json; charset=utf-8 sein.',
 
   secret: 'Signaturschlüssel',
   publicKey: 'Öffentlicher Schlüssel',

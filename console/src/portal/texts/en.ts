@@ -94,7 +94,7 @@ export const en = {
   badAuth:
     'Check the authentication. A user name can’t contain a colon. Use only one of these: this setting, a password in the URL, an Authorization header.',
   badHeaders:
-    'Write each header as name: value, in ASCII. Names such as Host, Content-Type and webhook-id are reserved.',
+    'Write each header as name: value, in ASCII. Names such as Host and webhook-id are reserved. Content-Type can only be application/json; charset=utf-8.',
 
   secret: 'Signing secret',
   publicKey: 'Public key',

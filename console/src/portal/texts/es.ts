@@ -120,7 +120,7 @@ export const texts: Texts = {
   badAuth:
     'Revisa la autenticación. El usuario no puede contener dos puntos. Usa solo una opción: este ajuste, una contraseña en la URL o una cabecera Authorization.',
   badHeaders:
-    'Escribe cada cabecera como nombre: valor, en ASCII. Nombres como Host, Content-Type y webhook-id están reservados.',
+    'Escribe cada cabecera como nombre: valor, en ASCII. Nombres como Host y webhook-id están reservados. Content-Type solo puede ser application/json; charset=utf-8.',
 
   secret: 'Secreto de firma',
   publicKey: 'Clave pública',

@@ -120,7 +120,7 @@ export const texts: Texts = {
   badAuth:
     'Vérifiez l’authentification. Le nom d’utilisateur ne peut pas contenir de deux-points. Utilisez un seul moyen : ce réglage, un mot de passe dans l’URL ou un en-tête Authorization.',
   badHeaders:
-    'Écrivez chaque en-tête sous la forme nom: valeur, en ASCII. Les noms tels que Host, Content-Type et webhook-id sont réservés.',
+    'Écrivez chaque en-tête sous la forme nom: valeur, en ASCII. Les noms tels que Host et webhook-id sont réservés. Content-Type ne peut valoir que application/json; charset=utf-8.',
 
   secret: 'Secret de signature',
   publicKey: 'Clé publique',

@@ -6,7 +6,7 @@ import { sendAuthenticated, type AuthParts, type Tokens } from './authenticate.t
 import type { AgentDelivery, ClaimedWebhook } from '../claim/claim.ts'
 import { formatEvent, genericEvent, type FormattedEvent } from '../../sending/formats/format.ts'
 import { chatOf } from '../../sending/formats/chat-rules.ts'
-import { withoutTaken } from '../../sending/custom-headers.ts'
+import { contentTypeOf, withoutTaken } from '../../sending/custom-headers.ts'
 import type { LocalFormats, StreamFormats } from '../../sending/formats/own-format.ts'
 import { runFormat, type FormatCall, type FormatOutcome, type OwnRequest } from './run-format.ts'
 import { failedLocally } from '../../sending/local-failure.ts'
@@ -264,7 +264,7 @@ function toRequest(webhook: Addressee, message: Message, signature: string): Sen
   const headers = {
     ...webhook.headers,
     ...formatted.headers,
-    'content-type': formatted.contentType,
+    'content-type': contentTypeOf(formatted.contentType, webhook.headers),
     'webhook-id': id,
     'webhook-timestamp': String(timestamp),
     'webhook-signature': signature,
