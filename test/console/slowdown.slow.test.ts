@@ -1,5 +1,5 @@
 import type { Page } from 'playwright-core'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { expectClean, expectReadable, hasBrowser, openPage, openProfile, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -49,6 +49,26 @@ describe.skipIf(!hasBrowser)('a webhook that is slowed down', { timeout }, () =>
     expect(await page.getByText('Requests per second: about').count()).toBe(0)
     await set('slowed_until = null')
     await page.getByText('Slowed down').waitFor({ state: 'detached' })
+    expectClean(page)
+  })
+
+  it('the console advises a rate limit while the endpoint keeps responding with 429, until there is one', async () => {
+    await site.world.sql(
+      `insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error)
+        select w.id, n, 1, now() - ago * interval '1 minute', 5, 'retry', 429, 'answered 429'
+        from millrace.webhooks w, unnest('{20,1}'::int[]) ago, generate_series(101, 110) n`,
+    )
+    onTestFinished(async () => {
+      await set('rate_limit = null')
+      await site.world.sql('delete from millrace.attempts where status = 429')
+    })
+    const { webhooks } = await site.client.webhooks.list()
+    const page = await site.open()
+    await page.goto(`${site.url}/webhooks/${webhooks[0]!.id}`)
+    await shows(page, 'keeps responding with 429')
+    await expectReadable(page)
+    await set('rate_limit = 5')
+    await page.getByText('keeps responding with 429').waitFor({ state: 'detached' })
     expectClean(page)
   })
 

@@ -14,6 +14,7 @@ import { insecureTargets, lostData } from './installation-findings.ts'
 import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
+import { missingRateLimits } from './rate-limit-findings.ts'
 import { rightsOverTransactions } from './right-findings.ts'
 import { rowSecurity } from './row-security-findings.ts'
 import { brokenSchemas } from './schema-findings.ts'
@@ -81,6 +82,7 @@ export const tableChecks: readonly Check[] = [
   ['schemas', ({ db }) => brokenSchemas(db)],
   ['progress', ({ db, isDeployed }) => stalls(db, isDeployed)],
   ['progress', ({ db }) => slowdowns(db)],
+  ['progress', ({ db }) => missingRateLimits(db)],
   ['stuck', ({ db }) => stuck(db)],
   ['readers', ({ db }) => readers(db)],
   ['disk', ({ db }) => disk(db)],

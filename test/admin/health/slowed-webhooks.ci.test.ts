@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
+import { missingRateLimits } from '../../../src/admin/findings/rate-limit-findings.ts'
 import { slowdownFindings, slowdowns } from '../../../src/admin/findings/slowdown-findings.ts'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createWorld } from '../../webhooks/delivery/support/world.ts'
@@ -111,4 +112,36 @@ it("a delivery's next request is its early try, but not before the end of a wait
   }
   await world.sql(`update millrace.deliveries set state = 'dead'`)
   expect(await read()).toMatchObject({ dueAt: null, nextRequestAt: null })
+})
+
+it('doctor advises a rate limit to a webhook that has none, and keeps getting 429s', async () => {
+  const { world, set } = await setUp()
+  const cases: Record<string, [status: number, minutesAgo: number[], columns?: string]> = {
+    refused: [429, [1, 20]],
+    'one-burst': [429, [1, 2]],
+    over: [429, [15, 20]],
+    yesterday: [429, [1, 1_500]],
+    down: [503, [1, 20]],
+    limited: [429, [1, 20], 'rate_limit = 5'],
+    paused: [429, [1, 20], `state = 'paused'`],
+    chat: [429, [1, 20], `url = 'https://hooks.slack.com/#hidden', sealed_auth = 'sealed'`],
+  }
+  for (const [tenant, [status, minutesAgo, columns]] of Object.entries(cases)) {
+    const { id } = await world.webhook({ tenant })
+    await world.sql(
+      `insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome, status)
+        select $1, n, 1, now() - ago * interval '1 minute', 5, 'retry', $2 from unnest($3::int[]) ago, generate_series(1, 10) n`,
+      [id, status, minutesAgo],
+    )
+    if (columns) await set(tenant, columns)
+  }
+  expect(await missingRateLimits(world.db)).toEqual([
+    {
+      level: 'warn',
+      topic: 'progress',
+      text: expect.stringMatching(/429: webhook \S+ of refused\. .*`rateLimit`/),
+    },
+  ])
+  await world.sql('delete from millrace.attempts where "offset" = 1')
+  expect(await missingRateLimits(world.db)).toEqual([])
 })

@@ -17,6 +17,7 @@ import { Banner, Slowdown } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { FormatTrouble } from './format-trouble.tsx'
 import { History } from './history.tsx'
+import { RateLimitAdvice } from './rate-limit-advice.tsx'
 import { ResendProgress } from './resend-progress.tsx'
 import { Settings } from './settings.tsx'
 import css from './webhook.module.css'
@@ -69,6 +70,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
             <Banner webhook={data} />
             {data.resend && <ResendProgress id={id} resend={data.resend} />}
             <Slowdown webhook={data} />
+            <RateLimitAdvice webhook={data} />
             <EndpointHealth client={client} webhook={data} />
             <Losses webhook={data} />
             <Views label="Views of the webhook">
