@@ -15,7 +15,7 @@ BEGIN
     SELECT p_id, d."offset", CASE WHEN d.answer_attempt_id IS NULL THEN to_json(d) ELSE "millrace"."with_answer"(to_json(d)) END, d.state <> 'dead'
       FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > p_offset
     -- No event has the offset 0. This row lets forget_resends find a resend that has saved nothing else.
-    UNION ALL SELECT p_id, 0, NULL, false;
+    UNION ALL SELECT w.id, 0, NULL, false FROM "millrace"."webhooks" w WHERE w.id = p_id;
   -- a filter stays text, because jsonb would reorder it, and can't hold all JSON
   SELECT v_spans || coalesce(jsonb_agg(jsonb_build_object(
       'after', s.after, 'skipped', s.skipped, 'types', s.types, 'filter', s.filter::text, 'taken', s.taken)), '[]')
