@@ -81,7 +81,7 @@ const storeTakesStreamConsumerRead: KnownArguments = [{ limit: 1, tenant: 1, typ
 const storeTakesStreamConsumerSubscribe: KnownCalls = {
   '()': [{ after: 1, buffer: 1, from: 1, signal: 1, tenant: 1, types: 1 }],
 }
-const storeTakesStreamPublish0: Fields = { data: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt,dataText dataText offset publishedAt publishedUs" }
+const storeTakesStreamPublish0: Fields = { data: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt,dataText dataText offset publishedAt publishedUs webhookId" }
 const storeTakesStreamPublish: KnownArguments = [storeTakesStreamPublish0, { idempotencyKey: 1, traceparent: 1, tx: 1 }]
 const storeTakesStreamRead: KnownArguments = [{ after: 1, limit: 1, tenant: 1, types: 1 }, storeTakesStreamConsumerOffset0]
 const storeTakesStreamSearch: KnownArguments = [{ before: 1, key: 1, limit: 1, search: 1, tenant: 1, types: 1 }]
@@ -89,10 +89,11 @@ const storeTakesStreamTrim1Tenant: string = "trim deletes the events of all tena
 const storeTakesStreamTrim: KnownArguments = [1, { tx: 1, tenant: storeTakesStreamTrim1Tenant }]
 const storeTakesStreamErase1Tenant: string = "erase deletes these events, whoever they belong to"
 const storeTakesStreamErase: KnownArguments = [1, { budgetMs: 1, signal: 1, tenant: storeTakesStreamErase1Tenant }]
+const storeTakesStreamOpenToAgents1: Fields = { tx: 1, user: 1 }
+const storeTakesStreamOpenToAgents: KnownArguments = [1, storeTakesStreamOpenToAgents1]
 const storeTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesStreamConsumerOffset0]
 const storeTakesWebhooksCreate0Auth: Fields = { audience: 1, clientAuth: 1, clientId: 1, clientSecret: 1, password: 1, scope: 1, tokenUrl: 1, type: 1, username: 1 }
 const storeTakesWebhooksCreate1IdempotencyKey: string = "pass `{ tx }` to commit it with a unique row of your own, or use `millrace/client`"
-const storeTakesWebhooksCreate1: Fields = { tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }
 const storeTakesWebhooksImport2Tenant: string = "give it to each endpoint"
 const storeTakesWebhooksTest: KnownArguments = [1, { signal: 1, type: 1 }]
 const storeTakesWebhooksChallenge1: Fields = { signal: 1 }
@@ -100,6 +101,7 @@ const storeTakesWebhooksChallenge: KnownArguments = [1, storeTakesWebhooksChalle
 const storeTakesWebhooksSeek1: Fields = { dryRun: 1, offset: 1, skipRetries: 1, time: 1 }
 const storeTakesWebhooksHistory1: Fields = { cursor: 1, limit: 1 }
 const storeTakesWebhooksDelivery: KnownArguments = [1, 1]
+const storeTakesKeysCreate1: Fields = { tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }
 const storeTakesSourcesPut: KnownArguments = [1, { endpointId: 1, hmac: { algorithm: 1, content: 1, encoding: 1, header: 1, idField: 1, idHeader: 1, prefix: 1, timestampHeader: 1, timestampPrefix: 1, toleranceSeconds: 1, typeField: 1, typeHeader: 1 }, provider: 1, secret: 1, stream: 1, tenant: 1, verifyToken: 1, typeVersion: "remove it. If it was 1, first let your jobs, consumers and webhooks select today's types of Twilio and Meta, such as message.delivered for DELIVERED, and messages for page" }]
 const storeTakesSourcesList: KnownArguments = [{ after: 1, limit: 1 }]
 const storeTakesQueueSend0Backoff: Fields = { baseMs: 1, factor: 1, maxMs: 1 }
@@ -138,7 +140,7 @@ export const ofStore: KnownCalls = {
     erase: storeTakesStreamErase,
     info: storeTakesStreamConsumerOffset,
     configure: storeTakesStreamConsumerSeek,
-    openToAgents: storeTakesStreamConsumerSeek,
+    openToAgents: storeTakesStreamOpenToAgents,
   },
   streams: [{ cursor: 1, limit: 1, prefix: 1 }],
   eventTypes: {
@@ -148,20 +150,20 @@ export const ofStore: KnownCalls = {
     remove: storeTakesEventTypesRemove,
   },
   webhooks: {
-    create: [{ allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, format: 1, from: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, ordering: 1, paused: 1, rateLimit: 1, scheduleMs: 1, secret: 1, secretHeaders: 1, signature: 1, stream: 1, tenant: 1, timeoutMs: 1, types: 1, url: 1 }, storeTakesWebhooksCreate1],
-    import: [1, 1, { dryRun: 1, tx: 1, tenant: storeTakesWebhooksImport2Tenant }],
+    create: [{ allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, format: 1, from: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, ordering: 1, paused: 1, rateLimit: 1, scheduleMs: 1, secret: 1, secretHeaders: 1, signature: 1, stream: 1, tenant: 1, timeoutMs: 1, types: 1, url: 1 }, { tx: 1, user: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }],
+    import: [1, 1, { dryRun: 1, tx: 1, user: 1, tenant: storeTakesWebhooksImport2Tenant }],
     list: [{ agents: 1, cursor: 1, failing: 1, limit: 1, problem: 1, stream: 1, tenant: 1 }],
     get: [1, { countTo: 1, tx: 1 }],
-    update: [1, { allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, rateLimit: 1, scheduleMs: 1, secretHeaders: 1, timeoutMs: 1, types: 1, url: 1 }, storeTakesStreamConsumerOffset0],
-    delete: storeTakesStreamConsumerSeek,
-    pause: storeTakesStreamConsumerSeek,
-    resume: [1, { skipWaiting: 1, tx: 1 }],
+    update: [1, { allTenants: 1, auth: storeTakesWebhooksCreate0Auth, description: 1, disableAfterMs: 1, eventHeaders: 1, filter: 1, giveUpOn: 1, headerPrefix: 1, headers: 1, jitterPercent: 1, logAnswers: 1, maxAttempts: 1, metadata: 1, rateLimit: 1, scheduleMs: 1, secretHeaders: 1, timeoutMs: 1, types: 1, url: 1 }, storeTakesStreamOpenToAgents1],
+    delete: storeTakesStreamOpenToAgents,
+    pause: storeTakesStreamOpenToAgents,
+    resume: [1, { skipWaiting: 1, tx: 1, user: 1 }],
     test: storeTakesWebhooksTest,
     challenge: storeTakesWebhooksChallenge,
-    rotateSecret: [1, { overlapMs: 1, secret: 1, tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }],
-    seek: [1, storeTakesWebhooksSeek1, storeTakesStreamConsumerOffset0],
-    stopResend: storeTakesStreamConsumerSeek,
-    recover: storeTakesStreamConsumerSeek,
+    rotateSecret: [1, { overlapMs: 1, secret: 1, tx: 1, user: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }],
+    seek: [1, storeTakesWebhooksSeek1, storeTakesStreamOpenToAgents1],
+    stopResend: storeTakesStreamOpenToAgents,
+    recover: storeTakesStreamOpenToAgents,
     redrive: [1, { since: 1, tx: 1, until: 1 }],
     retry: [1, 1, { early: 1, tx: 1 }],
     giveUp: storeTakesEventTypesRemove,
@@ -177,15 +179,16 @@ export const ofStore: KnownCalls = {
     list: [storeTakesWebhooksHistory1],
     get: storeTakesStreamConsumerSeek,
     put: [1, { description: 1, maxWebhooks: 1 }, storeTakesStreamConsumerOffset0],
-    suspend: storeTakesStreamConsumerSeek,
-    resume: storeTakesStreamConsumerSeek,
+    suspend: storeTakesStreamOpenToAgents,
+    resume: storeTakesStreamOpenToAgents,
+    revokeLinks: storeTakesStreamConsumerSeek,
     erase: [1, { budgetMs: 1, signal: 1, left: "use `erase(tenant)` only if its API keys, sources and runs should go too" }],
   },
   keys: {
-    create: [{ name: 1, scopes: 1, streamPrefix: 1, streams: 1, tenant: 1 }, storeTakesWebhooksCreate1],
+    create: [{ name: 1, scopes: 1, streamPrefix: 1, streams: 1, tenant: 1 }, storeTakesKeysCreate1],
     list: [{ after: 1, limit: 1, tenant: 1 }],
-    update: [1, { scopes: 1, streams: 1 }, storeTakesStreamConsumerOffset0],
-    revoke: storeTakesStreamConsumerSeek,
+    update: [1, { scopes: 1, streams: 1 }, storeTakesStreamOpenToAgents1],
+    revoke: storeTakesStreamOpenToAgents,
   },
   sources: {
     put: storeTakesSourcesPut,
@@ -243,7 +246,7 @@ export const ofStore: KnownCalls = {
     delete: storeTakesStreamConsumerSeek,
     pause: storeTakesStreamConsumerSeek,
     resume: storeTakesStreamConsumerSeek,
-    runNow: [1, storeTakesWebhooksCreate1],
+    runNow: [1, storeTakesKeysCreate1],
   },
   notify: storeTakesEventTypesRemove,
   listen: {
@@ -299,7 +302,7 @@ export const ofAppStream: KnownCalls = {
   erase: storeTakesStreamErase,
   info: storeTakesStreamConsumerOffset,
   configure: storeTakesStreamConsumerSeek,
-  openToAgents: storeTakesStreamConsumerSeek,
+  openToAgents: storeTakesStreamOpenToAgents,
 }
 
 const jobTakesOutputItself0: Fields = { dedupeKey: 1, tenant: 1 }
@@ -314,7 +317,7 @@ export const ofJob: KnownCalls = {
   get: [jobTakesOutputItself0, storeTakesStreamConsumerOffset0],
   result: [jobTakesOutputItself0, storeTakesWebhooksChallenge1],
   list: [{ after: 1, contains: 1, key: 1, limit: 1, state: 1, tenant: 1 }, storeTakesStreamConsumerOffset0],
-  signal: [jobTakesOutputItself0, 1, 1, storeTakesWebhooksCreate1],
+  signal: [jobTakesOutputItself0, 1, 1, storeTakesKeysCreate1],
   cancel: [jobTakesOutputItself0, jobTakesCancel1],
   cancelAll: [{ key: 1, tenant: 1 }, jobTakesCancel1],
   retry: [jobTakesOutputItself0, { fromStep: 1, tx: 1 }],
@@ -356,13 +359,16 @@ export const ofTested: KnownCalls = {
 }
 
 const clientTakesStreamPublish1: Fields = { idempotencyKey: 1, signal: 1 }
-const clientTakesStreamPublish: KnownArguments = [{ data: 1, dataText: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt offset publishedAt publishedUs stream" }, clientTakesStreamPublish1]
+const clientTakesStreamPublish: KnownArguments = [{ data: 1, dataText: 1, headers: 1, key: 1, tenant: 1, type: 1, '=': "publishedAt offset publishedAt publishedUs stream webhookId" }, clientTakesStreamPublish1]
 const clientTakesStreamHead: KnownArguments = [storeTakesWebhooksChallenge1]
+const clientTakesStreamOpenToAgents1: Fields = { signal: 1, user: 1 }
+const clientTakesStreamOpenToAgents: KnownArguments = [1, clientTakesStreamOpenToAgents1]
 const clientTakesEventTypesRemove: KnownArguments = [1, 1, storeTakesWebhooksChallenge1]
-const clientTakesWebhooksCreate: KnownArguments = [1, clientTakesStreamPublish1]
+const clientTakesWebhooksUpdate: KnownArguments = [1, 1, clientTakesStreamOpenToAgents1]
 const clientTakesWebhooksHistory1: Fields = { cursor: 1, limit: 1, signal: 1 }
 const clientTakesSourcesList: KnownArguments = [clientTakesWebhooksHistory1]
 const clientTakesJobRetryFailures: KnownArguments = [{ pattern: 1, state: 1, '=': "pattern at count error runId" }, { onProgress: 1, signal: 1 }]
+const clientTakesJobStart: KnownArguments = [1, clientTakesStreamPublish1]
 const clientTakesJobGet: KnownArguments = [jobTakesOutputItself0, { signal: 1, tenant: 1 }]
 const clientTakesJobSteps: KnownArguments = [jobTakesOutputItself0, 1]
 const clientTakesJobOutputItself: KnownArguments = [jobTakesOutputItself0, { after: 1, signal: 1, tenant: 1 }]
@@ -382,7 +388,7 @@ export const ofClient: KnownCalls = {
     search: [{ before: 1, key: 1, limit: 1, search: 1, signal: 1, tenant: 1, types: 1 }],
     info: clientTakesStreamHead,
     configure: storeTakesWebhooksChallenge,
-    openToAgents: storeTakesWebhooksChallenge,
+    openToAgents: clientTakesStreamOpenToAgents,
     trim: [1, { signal: 1, tenant: storeTakesStreamTrim1Tenant }],
     erase: [1, { signal: 1, tenant: storeTakesStreamErase1Tenant }],
     consumer: {
@@ -404,21 +410,21 @@ export const ofClient: KnownCalls = {
     remove: clientTakesEventTypesRemove,
   },
   webhooks: {
-    create: clientTakesWebhooksCreate,
-    import: [1, 1, { dryRun: 1, signal: 1, tenant: storeTakesWebhooksImport2Tenant }],
+    create: [1, { idempotencyKey: 1, signal: 1, user: 1 }],
+    import: [1, 1, { dryRun: 1, signal: 1, user: 1, tenant: storeTakesWebhooksImport2Tenant }],
     list: storeTakesStreamConsumerItself,
     get: [1, { countTo: 1, signal: 1 }],
-    update: clientTakesEventTypesRemove,
-    delete: storeTakesWebhooksChallenge,
-    pause: storeTakesWebhooksChallenge,
-    resume: [1, { signal: 1, skipWaiting: 1 }],
+    update: clientTakesWebhooksUpdate,
+    delete: clientTakesStreamOpenToAgents,
+    pause: clientTakesStreamOpenToAgents,
+    resume: [1, { signal: 1, skipWaiting: 1, user: 1 }],
     test: storeTakesWebhooksTest,
     sign: clientTakesEventTypesRemove,
     challenge: storeTakesWebhooksChallenge,
-    rotateSecret: [1, { idempotencyKey: 1, overlapMs: 1, secret: 1, signal: 1 }],
-    seek: [1, storeTakesWebhooksSeek1, storeTakesWebhooksChallenge1],
-    stopResend: storeTakesWebhooksChallenge,
-    recover: storeTakesWebhooksChallenge,
+    rotateSecret: [1, { idempotencyKey: 1, overlapMs: 1, secret: 1, signal: 1, user: 1 }],
+    seek: [1, storeTakesWebhooksSeek1, clientTakesStreamOpenToAgents1],
+    stopResend: clientTakesStreamOpenToAgents,
+    recover: clientTakesStreamOpenToAgents,
     redrive: [1, { onProgress: 1, signal: 1, since: 1, until: 1 }],
     retry: [1, 1, { early: 1, signal: 1 }],
     giveUp: clientTakesEventTypesRemove,
@@ -440,8 +446,9 @@ export const ofClient: KnownCalls = {
     list: clientTakesSourcesList,
     get: storeTakesWebhooksChallenge,
     put: clientTakesEventTypesRemove,
-    suspend: storeTakesWebhooksChallenge,
-    resume: storeTakesWebhooksChallenge,
+    suspend: clientTakesStreamOpenToAgents,
+    resume: clientTakesStreamOpenToAgents,
+    revokeLinks: storeTakesWebhooksChallenge,
     erase: storeTakesWebhooksChallenge,
   },
   job: {
@@ -451,7 +458,7 @@ export const ofClient: KnownCalls = {
     failures: clientTakesStreamHead,
     retryFailures: clientTakesJobRetryFailures,
     cancelFailures: clientTakesJobRetryFailures,
-    start: clientTakesWebhooksCreate,
+    start: clientTakesJobStart,
     get: clientTakesJobGet,
     list: [{ after: 1, contains: 1, key: 1, limit: 1, signal: 1, state: 1, tenant: 1 }],
     steps: clientTakesJobSteps,
@@ -472,8 +479,8 @@ export const ofClient: KnownCalls = {
   runs: storeTakesStreamConsumerItself,
   queue: {
     '()': storeTakesStreamConsumerItself,
-    send: clientTakesWebhooksCreate,
-    sendMany: clientTakesWebhooksCreate,
+    send: clientTakesJobStart,
+    sendMany: clientTakesJobStart,
     claim: storeTakesQueueClaim,
     peek: [1, { limit: 1, signal: 1 }],
     ack: clientTakesQueueAck,
@@ -486,7 +493,7 @@ export const ofClient: KnownCalls = {
     get: storeTakesWebhooksChallenge,
     update: clientTakesEventTypesRemove,
     cancel: storeTakesWebhooksChallenge,
-    configure: clientTakesWebhooksCreate,
+    configure: clientTakesJobStart,
     deadLetters: clientTakesSourcesList,
     redrive: storeTakesStreamConsumerItself,
     purge: [{ ids: 1, signal: 1 }],
@@ -494,7 +501,7 @@ export const ofClient: KnownCalls = {
   queues: storeTakesStreamConsumerItself,
   topic: {
     '()': storeTakesStreamConsumerItself,
-    publish: clientTakesWebhooksCreate,
+    publish: clientTakesJobStart,
     bind: storeTakesWebhooksChallenge,
     unbind: storeTakesWebhooksChallenge,
     queues: clientTakesSourcesList,
@@ -514,22 +521,22 @@ export const ofClient: KnownCalls = {
     list: clientTakesSourcesList,
     pause: storeTakesWebhooksChallenge,
     resume: storeTakesWebhooksChallenge,
-    runNow: clientTakesWebhooksCreate,
+    runNow: clientTakesJobStart,
     delete: storeTakesWebhooksChallenge,
   },
   keys: {
-    create: clientTakesWebhooksCreate,
+    create: clientTakesJobStart,
     list: storeTakesStreamConsumerItself,
-    update: clientTakesEventTypesRemove,
-    revoke: storeTakesWebhooksChallenge,
+    update: clientTakesWebhooksUpdate,
+    revoke: clientTakesStreamOpenToAgents,
   },
   session: {
     begin: storeTakesWebhooksChallenge,
     get: clientTakesStreamHead,
     end: clientTakesStreamHead,
   },
-  createToken: clientTakesWebhooksCreate,
-  createPortalLink: clientTakesWebhooksCreate,
+  createToken: clientTakesJobStart,
+  createPortalLink: clientTakesJobStart,
   overview: clientTakesStreamHead,
   search: storeTakesWebhooksChallenge,
   activity: storeTakesWebhooksChallenge,

@@ -27,7 +27,8 @@ export async function continueScans(db: Db, mayGoOn: () => boolean = () => true)
 
 /** An SQL condition: whether a scan is due that has something to read. */
 export function scansAreDue({ tables }: Db): SQL {
-  const { scans, deliveries, deliveryReceipts, failedEvents, formerUrls, readerStates, savedDeliveries } = tables
+  const { scans, deliveries, deliveryReceipts, failedEvents, formerUrls, readerStates, savedDeliveries } =
+    tables
   return sql`exists (select from ${scans} s where s.due_at <= now() and case s.name
     when 'deliveries' then (select min(d.webhook_id) from ${deliveries} d) is not null
       or (select min(d.webhook_id) from ${savedDeliveries} d) is not null
