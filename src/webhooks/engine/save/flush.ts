@@ -159,6 +159,8 @@ export class Flusher {
       byCustomer(flying),
       (customers) => this.#save(customers.flat()),
       (customers, error) => {
+        // a refusal is an answer too, so the leases of customers later in a long split are still renewed
+        if (isOnesTrouble(error)) this.#short?.answered()
         const failed = customers.flat().filter(({ isRenewal }) => !isRenewal)
         if (isOnesTrouble(error) && failed.length > 0) return this.#apart.add(failed)
         // not even their leases can be renewed
