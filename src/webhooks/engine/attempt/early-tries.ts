@@ -1,5 +1,5 @@
 import type { SendErrorReason, SendResult } from '../../sending/sender.ts'
-import { retryAfterMs, type Outcome } from './retry-policy.ts'
+import { asksToSlowDown, retryAfterMs, type Outcome } from './retry-policy.ts'
 
 /** What the database needs to know of a failed request to plan early tries (W18): see write_troubled_deliveries.sql. */
 export interface EarlyFacts {
@@ -11,6 +11,8 @@ export interface EarlyFacts {
   earlyInMs: number | null
   /** The request can't have reached the customer's code. */
   isUnreached: boolean
+  /** The endpoint has refused the request. The webhook's next worker counts it towards a slowdown (W19). */
+  isRefused: boolean
 }
 
 /** The least time from one request for an event to an early try. */
@@ -39,5 +41,6 @@ export function earlyFactsOf(outcome: Outcome, result: SendResult, now: () => Da
       result.kind === 'answer'
         ? ofProxies.has(result.status)
         : result.isUnsent === true || unconnected.has(result.reason),
+    isRefused: asksToSlowDown(result, now),
   }
 }

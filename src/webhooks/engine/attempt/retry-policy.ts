@@ -102,6 +102,12 @@ export function retryAfterMs(result: SendResult, now: () => Date): number {
   return (parseRetryAfter(result.retryAfter, now()) ?? 0) * 1000
 }
 
+/** Whether the endpoint asks for fewer requests: with a 429, or with a 503 that has a `Retry-After` (W19). */
+export function asksToSlowDown(result: SendResult, now: () => Date): boolean {
+  if (result.kind !== 'answer') return false
+  return result.status === 429 || (result.status === 503 && retryAfterMs(result, now) > 0)
+}
+
 function outcomeOfAttempt(facts: AttemptFacts): Outcome {
   const { result, mayDisable = true } = facts
   if (result.kind === 'error') {

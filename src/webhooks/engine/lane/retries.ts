@@ -1,5 +1,6 @@
 import type { Clock } from '../../../base/ports/ports.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
+import type { DrainTerms } from '../limits/drain-terms.ts'
 import { memoryPauseMs, type Memory } from '../limits/limits.ts'
 import { firstLoadRows, type LoadedDelivery, type LoadLimits } from '../read/load-deliveries.ts'
 import type { IntakeOptions } from './intake.ts'
@@ -12,6 +13,7 @@ export interface RetriesServices {
   clock: Clock
   memory: Memory
   settings: EngineSettings
+  drain?: DrainTerms | undefined
   /** Loads some units, or else the due retries. Returns null if there is no memory for them right now. */
   load(webhook: ClaimedWebhook, units: string[] | null, limits: LoadLimits): Promise<LoadedDelivery[] | null>
   /** Requests a flush within this many milliseconds. */
@@ -74,7 +76,7 @@ export class Retries {
   /** Loads due retries and units whose head is gone, while other events are being sent. */
   load(): void {
     const { services, order, alarm } = this.#options
-    const wantsDue = this.#touched === null && (this.#hasMore || this.#dueAt !== Infinity)
+    const wantsDue = this.#touched === null && (this.#hasMore || this.#nextLoadAt !== Infinity)
     const wantsUnits = !this.#loadsUnits && order.reloadsWanted
     // this runs for nearly every event, and almost no webhook is in trouble
     if (!wantsDue && !wantsUnits) return
@@ -132,6 +134,17 @@ export class Retries {
     return this.#touched !== null || this.#loadsUnits || this.#hasMore
   }
 
+  /**
+   * After a load, only a flush says when the next retry is due. A slow retry causes none, so other keys' retries would wait
+   * for the lease's renewal (W4). A drain accepts that, because it may only make a limited number of requests.
+   */
+  get #nextLoadAt(): number {
+    if (this.#dueAt !== Infinity || this.#usedWindow?.isEmpty !== false) return this.#dueAt
+    const { services, order } = this.#options
+    const hasOthers = order.troubledCount + this.unordered > 1
+    return hasOthers && services.drain === undefined ? this.#loadedAt + pauseMs : Infinity
+  }
+
   get #window(): RetryWindow {
     return (this.#usedWindow ??= new RetryWindow(this.#options.services))
   }
@@ -158,7 +171,7 @@ export class Retries {
 
   #loadDue(now: number): void {
     const notBefore = this.#usedWindow?.isEmpty === false ? this.#loadedAt + pauseMs : 0
-    const waitMs = this.#hasMore ? 0 : Math.max(this.#dueAt, notBefore) - now
+    const waitMs = this.#hasMore ? 0 : Math.max(this.#nextLoadAt, notBefore) - now
     if (waitMs > 0) return this.#options.alarm.ring(waitMs)
     this.#beginLoad(now)
     void this.#fetch(() => this.#fetchDue())
