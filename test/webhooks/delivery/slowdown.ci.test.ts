@@ -115,6 +115,18 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
     },
   )
 
+  it('W19: gets no slowdown after 23 responses with 503 and no `Retry-After`, and then a 429', async () => {
+    const platform = await startPlatform(way)
+    // without retries, each event has a worker of its own
+    const { id } = await platform.webhook('shop', { tenant, maxAttempts: 1 })
+    platform.endpoints.answer = ({ data }) => ({ status: data < 23 ? 503 : 429, afterMs: 20 })
+    for (const { data } of numbered(24)) {
+      await platform.publish([{ data, tenant }])
+      await platform.advance(2 * second)
+    }
+    expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 24, slowdown: null })
+  })
+
   it('W19: gets full speed a minute after its slowdown began, whatever it refuses meanwhile', async () => {
     const platform = await startPlatform(way)
     await platform.webhook('shop', { tenant })
