@@ -49,6 +49,17 @@ const keyOf = {
 /** Events are published at multiples of this time, so that endpoints share statements. */
 export const tickMs = 500
 
+export const defaultSettings: Required<Settings> = {
+  maxAttempts: 10,
+  scheduleMs: [
+    0,
+    5 * second,
+    5 * minute,
+    30 * minute,
+    ...[2, 5, 10, 14, 20, 24].map((hours) => hours * hour),
+  ],
+}
+
 /** The first sample of the manual's page on retries. */
 export const ownSchedule: Settings = { maxAttempts: 5, scheduleMs: [0, 10 * second, 5 * minute, hour] }
 

@@ -180,6 +180,17 @@ export function hopelessOf(times: number[], [name, refuse]: Refusal): Trouble {
   }
 }
 
+/** Events that keep the customer's code busy for this long, and then fail. Infinity: they hang. */
+export function slowHopelessOf(times: number[], afterMs: number): Trouble {
+  const hangs = afterMs === Infinity
+  return {
+    kind: 'slow hopeless events',
+    title: `${hangs ? 'hang' : `500 after ${afterMs / second} s`} for ${times.length} more events`,
+    respond: () => undefined,
+    adds: { times, response: { status: hangs ? 0 : 500, afterMs, isHandled: true } },
+  }
+}
+
 function spread(random: Random, trafficMs: number): number[] {
   return Array.from(
     { length: random.pick([10, 100, 100]) },
@@ -187,8 +198,19 @@ function spread(random: Random, trafficMs: number): number[] {
   )
 }
 
-function hopelessType(random: Random, trafficMs: number): Trouble {
+function hopelessType(random: Random, trafficMs: number): Trouble | Trouble[] {
+  if (random.chance(2 / 3)) return slowHopelessAmidFailures(random, trafficMs)
   return hopelessOf(spread(random, trafficMs), refusal(random, [400, 500]))
+}
+
+/** They come in one batch or spread out, and the retries of good events compete with theirs. */
+function slowHopelessAmidFailures(random: Random, trafficMs: number): Trouble[] {
+  const batch = Array<number>(random.pick([5, 30])).fill(random.whole(0, trafficMs / 2))
+  const times = random.chance(0.5) ? batch : spread(random, trafficMs)
+  return [
+    slowHopelessOf(times, random.pick([1.5 * second, 3 * second, 10 * second, Infinity, Infinity])),
+    failsOnceOf(random.next(), random.pick([0.02, 0.05]), refusal(random, [500, 502, 'reset'])),
+  ]
 }
 
 function hopelessBeforeOutage(random: Random, trafficMs: number): Trouble[] {
