@@ -14,8 +14,10 @@ const modules = '/usr/lib/apache2/modules'
 const rules = '/usr/share/modsecurity-crs/rules'
 const python = '/usr/bin/python3'
 
+export const hasNginx = isInstalled('nginx', existsSync('/usr/sbin/nginx'))
+
 export const hasRealServers = [
-  isInstalled('nginx', existsSync('/usr/sbin/nginx')),
+  hasNginx,
   isInstalled(
     'Apache with ModSecurity',
     ['/usr/sbin/apache2', `${modules}/mod_security2.so`, rules].every(existsSync),
@@ -100,12 +102,19 @@ export async function startGunicorn(worker: 'sync' | 'gthread'): Promise<RealSer
   ])
 }
 
-/** A proxy for the given port, which closes each connection after five requests. With a certificate, it also speaks HTTP/2. */
-export async function startNginx(upstream: number, certificate?: Certificate): Promise<RealServer> {
+/**
+ * A proxy for the given port, which closes each connection after five requests. With a certificate, it also speaks HTTP/2.
+ * Several ports get requests in turn, and a request that one of them fails isn't passed to the next.
+ */
+export async function startNginx(
+  upstream: number | number[],
+  certificate?: Certificate,
+): Promise<RealServer> {
   const port = await freePort()
   const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (name) => `${name}_temp_path ${name};`,
   )
+  const servers = [upstream].flat().map((one) => `server 127.0.0.1:${one} max_fails=0;`)
   const conf = `daemon off;
 pid nginx.pid;
 events {}
@@ -116,9 +125,11 @@ http {
   proxy_buffering off;
   proxy_buffer_size 32k;
   proxy_buffers 4 32k;
+  proxy_next_upstream off;
+  upstream app { ${servers.join(' ')} }
   server {
     listen 127.0.0.1:${port} ${certificate ? 'ssl http2; ssl_certificate cert; ssl_certificate_key key' : ''};
-    location / { proxy_pass http://127.0.0.1:${upstream}; }
+    location / { proxy_pass http://app; }
     location /small { client_max_body_size 1k; }
     location /cookie { add_header Set-Cookie "id=a\x01b"; return 200 ok; }
     location /dropped { return 444; }
