@@ -63,6 +63,7 @@ export async function troubleProcesses(
   try {
     await migrateDatabase(postgres.url)
     const services = await startServices(postgres.url, history.failures, earlierScript)
+    if (earlierScript !== undefined) history.earlierSenders.push(services.forwarders[1]!.name)
     const victims = { ...services, postgres: victimOf(postgres, history.failures) }
     const trouble = (): Promise<void> => causeTrouble(victims, createRandom(`${seed} trouble`), durationMs)
     try {

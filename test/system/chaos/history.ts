@@ -12,6 +12,10 @@ export interface History {
   attempts: Attempt[]
   /** Events of webhooks that ended as dead letters. */
   deadEvents: { webhook: string; event: number }[]
+  /** What Millrace has said about events at webhooks, oldest first. At the end, it is asked about all of them. */
+  deliveriesSeen: DeliverySeen[]
+  /** The processes of the last release, which write no receipts. */
+  earlierSenders: string[]
   /** Up to where each webhook was through with its stream, asked again and again. */
   positions: { webhook: string; offset: number }[]
   /** The webhooks that the backlog lacked, each time it was checked. */
@@ -55,12 +59,15 @@ export interface WebhookFacts {
   broken: 'all' | readonly string[]
   /** Whether its answers come long before its time-out, so that the sender has certainly seen them. */
   answersInTime: boolean
+  /** Its URL is changed, and its events are resent. So it goes back, and repeats events. */
+  isChanged: boolean
 }
 
 /** One request to a webhook, as its receiver saw it. */
 export interface Attempt {
   webhook: string
   event: number
+  url: string
   /** The `webhook-id`. */
   id: string
   /** A digest of the body. */
@@ -75,6 +82,18 @@ export interface Attempt {
   /** When the answer was out; Infinity: there was none. */
   ended: number
   ok: boolean
+  /** 0: there was no answer. */
+  status: number
+}
+
+/** An event at a webhook, as Millrace has shown it. */
+export interface DeliverySeen {
+  webhook: string
+  offset: number
+  isDelivered: boolean
+  /** A retry of the event was acknowledged right after this. */
+  isResent: boolean
+  receipts: { url: string; status: number }[]
 }
 
 /** A worker was given a message. */
@@ -154,6 +173,8 @@ export function emptyHistory(): History {
     webhooks: [],
     attempts: [],
     deadEvents: [],
+    deliveriesSeen: [],
+    earlierSenders: [],
     positions: [],
     backlogChecks: [],
     healedAt: Infinity,

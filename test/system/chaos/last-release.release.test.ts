@@ -36,13 +36,13 @@ describe('beside the last release', () => {
   }, timeout)
   afterAll(() => release.remove())
 
-  it('W1 W2 W3 W4 W5 N6: hold with its processes beside new ones', { timeout }, async () => {
+  it('W1 W2 W3 W4 W5 W26 N6: hold with its processes beside new ones', { timeout }, async () => {
     const history = await troubleProcesses({ seed, durationMs: 5_000, rounds: extent(3, 20) }, release.script)
     expect(checkHistory(history), `seed ${seed}`).toEqual([])
     expect(history.published.length).toBeGreaterThan(0)
   })
 
-  it('W1 W2 W3 W4 W5 Q1 Q2: hold while drains of both releases are killed', { timeout }, async () => {
+  it('W1 W2 W3 W4 W5 W26 Q1 Q2: hold while drains of both releases are killed', { timeout }, async () => {
     const { violations } = await runOnPlatform(await newDatabase(), { seed, way, kills: extent(30, 500) })
     expect(violations, `seed ${seed}`).toEqual([])
   })

@@ -14,7 +14,7 @@ const ways = extent(serverlessWays.slice(0, 1), [
 
 // To look at a failure: npm run chaos -- --serverless queue --seed …
 it.for(ways)(
-  `W1 W2 W3 W4 W5 Q1 Q2: hold for %s while ${kills} invocations are killed`,
+  `W1 W2 W3 W4 W5 W26 Q1 Q2: hold for %s while ${kills} invocations are killed`,
   { timeout: 900_000 },
   async ([, way]) => {
     const database = await createMigratedDatabase()
@@ -26,5 +26,6 @@ it.for(ways)(
     const { attempts, published, jobs, sent } = report.history
     expect(attempts.filter(({ ok }) => ok).length).toBeGreaterThan(published.length)
     expect(jobs.filter(({ ok }) => ok).length).toBeGreaterThan(sent.length)
+    expect(report.history.deliveriesSeen.some(({ isResent }) => isResent)).toBe(true)
   },
 )

@@ -12,10 +12,14 @@ export function summaryOf({ history, violations, runs }: ChaosReport): string {
   const finished =
     settles.filter(({ action, held }) => action === 'ack' && held === true).length +
     new Set(history.jobs.filter(({ ok }) => ok).map(({ message }) => message)).size
+  const last = new Map(history.deliveriesSeen.map((one) => [`${one.webhook} ${one.offset}`, one.receipts]))
+  const receipts = [...last.values()].flat()
+  const retries = history.deliveriesSeen.filter(({ isResent }) => isResent).length
   const lines = [
     `failures    ${[...kinds].map(([kind, own]) => `${kind} ${own.length} times`).join(', ')}`,
     `events      ${published.length} published, ${delivered} delivered to ${history.webhooks.length} webhooks in ${attempts.length} requests`,
     `            ${successes.length - delivered} repeats after a success, ${deadEvents.length} dead letters`,
+    `receipts    ${receipts.length} from ${new Set(receipts.map(({ url }) => url)).size} URLs, ${retries} retries of delivered events`,
     `messages    ${sent.length} sent, ${claims.length + history.jobs.length} claims, ${finished} finished, ${history.deadMessages.length} dead letters`,
     ...(runs === undefined ? [] : [`runs        ${runs}`]),
     `others      ${transactions.length} transactions, ${locks.length} holders of a lock`,

@@ -5,7 +5,7 @@ import { runInWorkerd } from './serverless/run-in-workerd.ts'
 import { summaryOf } from './summary.ts'
 
 it(
-  'W1 W2 W3 W4 W5: hold in workerd, while its objects are killed and reset',
+  'W1 W2 W3 W4 W5 W26: hold in workerd, while its objects are killed and reset',
   { timeout: 900_000 },
   async () => {
     const database = await createMigratedDatabase()

@@ -77,7 +77,7 @@ function notBroken({ facts, events, attempts }: Deliveries): { event: number; de
 
 /** What was delivered is sent again only if its sender, or the database, failed before that was written down. */
 export function unexplainedRepeats({ facts, attempts }: Deliveries, failures: readonly Failure[]): Repeat[] {
-  if (!facts.answersInTime) return []
+  if (!facts.answersInTime || facts.isChanged) return []
   return [...attempts.values()].flatMap((own) =>
     own.flatMap((attempt, index) => {
       const success = own.slice(0, index).findLast(({ ok }) => ok)

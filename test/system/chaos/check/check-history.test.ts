@@ -1,5 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import type { Attempt, Claim, Failure, History, PublishedEvent, Settle, WebhookFacts } from '../history.ts'
+import type {
+  Attempt,
+  Claim,
+  DeliverySeen,
+  Failure,
+  History,
+  PublishedEvent,
+  Settle,
+  WebhookFacts,
+} from '../history.ts'
 import { checkHistory } from './check-history.ts'
 
 const event = (number: number, key: string | null = 'a'): PublishedEvent => ({
@@ -13,6 +22,7 @@ const event = (number: number, key: string | null = 'a'): PublishedEvent => ({
 const attempt = (number: number, begun: number, more: Partial<Attempt> = {}): Attempt => ({
   webhook: 'hook',
   event: number,
+  url: 'old',
   id: `evt_${number}`,
   body: `body of ${number}`,
   genuine: true,
@@ -21,6 +31,7 @@ const attempt = (number: number, begun: number, more: Partial<Attempt> = {}): At
   begun,
   ended: begun + 5,
   ok: true,
+  status: 200,
   ...more,
 })
 
@@ -31,10 +42,28 @@ const webhook = (more: Partial<WebhookFacts> = {}): WebhookFacts => ({
   maxAttempts: 3,
   broken: [],
   answersInTime: true,
+  isChanged: false,
   ...more,
 })
 
-const failed = { ok: false }
+/** A delivered event, with a receipt of 200 from each of the URLs. */
+const delivered = (number: number, urls = ['old'], more: Partial<DeliverySeen> = {}): DeliverySeen => ({
+  webhook: 'hook',
+  offset: number * 10,
+  isDelivered: true,
+  isResent: false,
+  receipts: urls.map((url) => ({ url, status: 200 })),
+  ...more,
+})
+
+/** The first event is sent again after a change of the URL, and ends with receipts from these. */
+const resent = (...urls: string[]): Partial<History> => ({
+  webhooks: [webhook({ isChanged: true })],
+  attempts: [attempt(1, 0), attempt(2, 10), attempt(1, 20, { url: 'new' })],
+  deliveriesSeen: [delivered(1, ['old'], { isResent: true }), delivered(1, urls), delivered(2)],
+})
+
+const failed = { ok: false, status: 500 }
 const failure = (what: string, from: number, until: number, how: Failure['how'] = 'killed'): Failure => ({
   ...{ what, how, from, until },
 })
@@ -65,6 +94,8 @@ function historyWith(more: Partial<History> = {}): History {
     webhooks: [webhook()],
     attempts: [attempt(1, 0), attempt(2, 10)],
     deadEvents: [],
+    deliveriesSeen: [delivered(1), delivered(2)],
+    earlierSenders: [],
     positions: [
       { webhook: 'hook', offset: 10 },
       { webhook: 'hook', offset: 20 },
@@ -127,7 +158,13 @@ describe('a history that keeps every promise', () => {
       {
         attempts: [0, 10, 20].map((at) => attempt(1, at, failed)).concat(attempt(2, 30)),
         deadEvents: [{ webhook: 'hook', event: 1 }],
+        deliveriesSeen: [delivered(2)],
       },
+    ],
+    ['with a resend to a new URL, and both receipts', resent('old', 'new')],
+    [
+      'with no receipt for what the last release has delivered',
+      { deliveriesSeen: [delivered(1, []), delivered(2, [])], earlierSenders: ['forwarder 1'] },
     ],
     [
       'with a repeat, after its sender was killed',
@@ -206,8 +243,16 @@ describe('a history is refused', () => {
     ['S1', 'with an event that a reader got twice', reader(10, 10, 20)],
     ['S1', 'with events in the wrong order', reader(20, 10)],
     ['S1', 'with a reader that got nothing', reader()],
-    ['W1', 'with an event that was never delivered', { attempts: [attempt(1, 0)] }],
-    ['W1', 'with an event that was only ever refused', { attempts: [attempt(1, 0), attempt(2, 9, failed)] }],
+    [
+      'W1',
+      'with an event that was never delivered',
+      { attempts: [attempt(1, 0)], deliveriesSeen: [delivered(1)] },
+    ],
+    [
+      'W1',
+      'with an event that was only ever refused',
+      { attempts: [attempt(1, 0), attempt(2, 9, failed)], deliveriesSeen: [delivered(1)] },
+    ],
     [
       'W1',
       'with an event that is sent again after its success, though nothing had failed',
@@ -273,6 +318,39 @@ describe('a history is refused', () => {
       },
     ],
     ['W5', 'with a delivered event among the dead', { deadEvents: [{ webhook: 'hook', event: 1 }] }],
+    [
+      'W26',
+      'with a delivered event that has no receipt',
+      { deliveriesSeen: [delivered(1), delivered(2, [])] },
+    ],
+    [
+      'W26',
+      'with a receipt that came after its event counted as delivered',
+      { deliveriesSeen: [delivered(1, []), delivered(1), delivered(2)] },
+    ],
+    [
+      'W26',
+      'with no receipt, though only another process is of the last release',
+      { deliveriesSeen: [delivered(1), delivered(2, [])], earlierSenders: ['forwarder 2'] },
+    ],
+    ['W26', 'with an event that has arrived, and is never shown', { deliveriesSeen: [delivered(1)] }],
+    [
+      'W26',
+      'with a receipt of a URL that got nothing',
+      { deliveriesSeen: [delivered(1), delivered(2, ['new'])] },
+    ],
+    [
+      'W26',
+      'with a receipt of another status',
+      { attempts: [attempt(1, 0), attempt(2, 10, { status: 201 })] },
+    ],
+    [
+      'W26',
+      'with a receipt of a URL that only refused the event',
+      { attempts: [attempt(1, 0, failed), attempt(1, 10, { url: 'new' }), attempt(2, 20)] },
+    ],
+    ['W26', 'with an old receipt that shows the new URL', resent('new', 'new')],
+    ['W26', 'with a resend that adds no receipt', resent('old')],
     [
       'Q1',
       'with a message finished twice',

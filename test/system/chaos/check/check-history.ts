@@ -11,6 +11,7 @@ import { checkJobs } from './check-jobs.ts'
 import { checkLocks } from './check-locks.ts'
 import { checkLeases, checkMessages } from './check-messages.ts'
 import { checkReads } from './check-reads.ts'
+import { checkReceipts } from './check-receipts.ts'
 import { checkSilence } from './check-silence.ts'
 import { checkDeadLetters, checkPositions } from './check-stale-workers.ts'
 import { deliveriesOf, type Deliveries } from './deliveries-of.ts'
@@ -48,6 +49,7 @@ function checkWebhook(history: History, deliveries: Deliveries): Violation[] {
     ...broken('W4', of(checkIsolation(deliveries, history.healedAt))),
     ...broken('W5', of(repeats.filter(({ stale }) => stale).map(tellRepeat))),
     ...broken('W5', of(checkDeadLetters(deliveries))),
+    ...broken('W26', of(checkReceipts(deliveries, history))),
   ]
 }
 

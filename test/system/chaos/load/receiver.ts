@@ -6,9 +6,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { verifyWebhook } from 'millrace/webhooks'
 import type { Random } from '../../../support/random.ts'
 import type { Attempt, History } from '../history.ts'
-import type { WebhookProfile } from './webhook-profiles.ts'
+import { successStatus, type WebhookProfile } from './webhook-profiles.ts'
 
-/** Takes all webhooks of a run, each at its own path, and writes down every request. */
+/** Takes all webhooks of a run, each below its own path, and writes down every request. */
 export interface ChaosReceiver {
   urlOf(profile: WebhookProfile): string
   /** From now on it takes these, signed with that secret. */
@@ -30,13 +30,14 @@ export async function startChaosReceiver(history: History, random: Random): Prom
 
   async function take(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const begun = performance.now()
-    const { profile, secret, delivered } = endpoints.get(request.url!)!
+    const { profile, secret, delivered } = endpoints.get(request.url!.replace(/\d+$/, ''))!
     const body = await buffer(request)
     const { number, key } = (JSON.parse(body.toString()) as { data: { number: number; key: string | null } })
       .data
     const attempt: Attempt = {
       webhook: profile.name,
       event: number,
+      url: url + request.url,
       id: String(request.headers['webhook-id']),
       body: createHash('sha256').update(body).digest('base64'),
       genuine: await isGenuine(secret, request, body),
@@ -45,8 +46,9 @@ export async function startChaosReceiver(history: History, random: Random): Prom
       begun,
       ended: Infinity,
       ok: false,
+      status: 0,
     }
-    history.attempts.push(attempt)
+    const count = history.attempts.push(attempt)
     const end = (): void => void (attempt.ended = Math.min(attempt.ended, performance.now()))
     response.once('close', end)
     const act = healed || delivered.has(number) ? 'ok' : profile.act(random, { key, number })
@@ -57,7 +59,8 @@ export async function startChaosReceiver(history: History, random: Random): Prom
     end()
     attempt.ok = act !== 'error'
     if (attempt.ok) delivered.add(number)
-    response.writeHead(attempt.ok ? 200 : 500).end()
+    attempt.status = attempt.ok ? successStatus(count) : 500
+    response.writeHead(attempt.status).end()
   }
 
   const server = createServer((request, response) => {
@@ -66,7 +69,7 @@ export async function startChaosReceiver(history: History, random: Random): Prom
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const pathOf = ({ name }: WebhookProfile): string => `/${encodeURIComponent(name)}`
+  const pathOf = ({ name }: WebhookProfile): string => `/${encodeURIComponent(name)}/`
   return {
     urlOf: (profile) => url + pathOf(profile),
     expect: (profile, secret) =>

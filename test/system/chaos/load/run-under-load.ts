@@ -45,15 +45,16 @@ export async function runUnderLoad({
   const transactions = await createTransactionLoad(run)
   const webhooks = await createWebhookLoad(run, services.apiUrls[0]!)
   try {
+    const changes = webhooks.change()
     const makers = [transactions.run(), ...startMakers(run), alongside?.(run)]
     const watchers = [webhooks.watch(), ...startWatchers(run)]
     await trouble()
     quiet.abort()
     await Promise.all(makers)
-    await settle(run, webhooks)
+    await settle(run, webhooks, changes)
     over.abort()
     await Promise.all(watchers)
-    await webhooks.readDeadLetters()
+    await webhooks.readDeliveries()
     await readDeadMessages(run, services.apiUrls[0]!)
     await transactions.look()
   } finally {
@@ -89,11 +90,12 @@ function startWatchers(run: Run): Promise<void>[] {
 }
 
 /** First what is well has to get through beside what is broken; then that is healed, and all comes to its end. */
-async function settle(run: Run, webhooks: WebhookLoad): Promise<void> {
+async function settle(run: Run, webhooks: WebhookLoad, changes: Promise<void>): Promise<void> {
   const { history, services } = run
   await until(async () => history.webhooks.every((facts) => isThrough(deliveriesOf(history, facts))))
   history.healedAt = performance.now()
   webhooks.receiver.heal()
+  await changes
   const jobs = createClient({ url: services.apiUrls[1]!, key: services.rootKey }).queue(queue)
   await until(async () => {
     const { ready, delayed, blocked, leased } = await persist(run, 'stats', () => jobs.stats())

@@ -11,12 +11,19 @@ export interface WebhookProfile {
   maxAttempts: number
   timeoutMs: number
   broken: 'all' | readonly string[]
+  /** Its URL is changed, and its events are resent. */
+  isChanged?: true
   /** What happens to a request for an event that was not delivered yet. */
   act(random: Random, event: { key: string | null; number: number }): Act
 }
 
 /** In real time, a busy machine can delay an answer by this much. Its sender may then time out, and rightly sends again. */
 export const longestStallMs = 10_000
+
+/** Receivers answer each success with the next of many statuses, so a receipt's status tells which request it is for. */
+export function successStatus(request: number): number {
+  return 200 + (request % 100)
+}
 
 const patient = { maxAttempts: 50, timeoutMs: 30_000 }
 
@@ -41,5 +48,14 @@ export const webhookProfiles: readonly WebhookProfile[] = [
   {
     ...{ name: 'hanging', ordering: 'key', broken: 'all', maxAttempts: 50, timeoutMs: 1_000 },
     act: (random) => random.pick(['hang', 'error']),
+  },
+  {
+    name: 'moving',
+    ordering: 'key',
+    broken: [],
+    isChanged: true,
+    ...patient,
+    // slow requests are still open when the URL changes
+    act: (random) => random.pick(['ok', 'ok', 'ok', 'slow', 'slow', 'error']),
   },
 ]

@@ -1,12 +1,13 @@
 import { verifyWebhook } from '../../../../src/webhooks/signing/verify.ts'
-import type { Answer, Arrival } from '../../../runtime/edge/support/driven-endpoints.ts'
+import { urlOf, type Answer, type Arrival } from '../../../runtime/edge/support/driven-endpoints.ts'
 import type { LoadedPlatform } from '../../../runtime/workerd/support/objects-platform.ts'
 import type { Random } from '../../../support/random.ts'
 import { isThrough } from '../check/check-delivery.ts'
 import { deliveriesOf } from '../check/deliveries-of.ts'
 import type { History } from '../history.ts'
+import { changesOf } from '../load/change-webhook.ts'
 import { brokenKey } from '../load/streams.ts'
-import { webhookProfiles, type Act, type WebhookProfile } from '../load/webhook-profiles.ts'
+import { successStatus, webhookProfiles, type Act, type WebhookProfile } from '../load/webhook-profiles.ts'
 
 const answers: Record<Act, Answer> = {
   ok: {},
@@ -23,6 +24,7 @@ export class Load {
   readonly #history: History
   readonly #random: Random
   readonly #customers = new Map<string, { id: string; secret: string; profile: WebhookProfile }>()
+  readonly #changes: (() => Promise<void>)[] = []
   readonly #delivered = new Set<number>()
   /** Those that aren't in the history yet. */
   readonly #underWay = new Set<Arrival>()
@@ -38,7 +40,7 @@ export class Load {
   async prepare(scheduleMs = [0, 1_000, 5_000, 30_000, 300_000], stallMs = 0): Promise<void> {
     await this.#platform.target('jobs', 5_000 + stallMs)
     for (const [n, profile] of [...webhookProfiles, ...webhookProfiles, ...webhookProfiles].entries()) {
-      const { ordering, maxAttempts, timeoutMs, broken } = profile
+      const { ordering, maxAttempts, timeoutMs, broken, isChanged = false } = profile
       const tenant = `c${n}`
       const { id, secret } = await this.#platform.webhook(tenant, {
         tenant,
@@ -55,11 +57,15 @@ export class Load {
         maxAttempts,
         broken,
         answersInTime: timeoutMs > stallMs,
+        isChanged,
       })
+      const webhook = { name: tenant, id, url: urlOf(tenant) }
+      if (isChanged)
+        this.#changes.push(changesOf(this.#platform.store.webhooks, webhook, this.#history, this.#random))
     }
   }
 
-  /** One write, and a pause. */
+  /** One write, perhaps a change of a webhook, and a pause. */
   async write(longestPauseMs = 3_000): Promise<void> {
     const random = this.#random
     if (random.chance(0.3)) {
@@ -67,6 +73,7 @@ export class Load {
       await this.#platform.store.queue('jobs').send({ data: sent.message, key: sent.key, maxAttempts: 20 })
       this.#history.sent.push(sent)
     } else await this.#publish(random.chance(0.02) ? 40 : random.whole(1, 3))
+    if (random.chance(0.5)) await random.pick(this.#changes)()
     await this.#pass(random.whole(0, longestPauseMs))
   }
 
@@ -87,6 +94,7 @@ export class Load {
     })
     await this.#pass(0)
     await this.#readDeadLetters()
+    await this.#readReceipts()
   }
 
   /** Lets time pass, and writes down what has happened. */
@@ -119,6 +127,17 @@ export class Load {
       this.#history.deadMessages.push({ message: data, reason })
   }
 
+  async #readReceipts(): Promise<void> {
+    const seen = await this.#platform.sql<History['deliveriesSeen'][number]>(
+      `select d.tenant as webhook, e."offset"::integer, d.state = 'delivered' as "isDelivered", false as "isResent",
+          (select coalesce(json_agg(r), '[]') from millrace.event_receipts('orders', e."offset") r
+            where r.webhook_id = d.webhook_id) as receipts
+        from millrace.events e, millrace.event_deliveries('orders', e."offset") d
+        where e.stream_id = (select id from millrace.streams where name = 'orders')`,
+    )
+    for (const one of seen) this.#history.deliveriesSeen.push(one)
+  }
+
   async #publish(count: number): Promise<void> {
     const { published } = this.#history
     const events = Array.from({ length: count }, (_, n) => {
@@ -143,17 +162,18 @@ export class Load {
     this.#underWay.add(arrival)
     if (to === 'jobs')
       return answers[this.#random.pick(['ok', 'ok', 'ok', 'ok', 'ok', 'slow', 'error'] as const)]
-    if (this.#history.healedAt < Infinity || this.#delivered.has(data)) return answers.ok
+    const status = successStatus(this.#platform.endpoints.arrivals.length)
+    if (this.#history.healedAt < Infinity || this.#delivered.has(data)) return { status }
     const { key } = this.#history.published[data]!
     const act = this.#customers.get(to)!.profile.act(this.#random, { key, number: data })
     if (act === 'ok' || act === 'slow') this.#delivered.add(data)
-    return answers[act]
+    return { status, ...answers[act] }
   }
 
   async #note(arrival: Arrival): Promise<void> {
-    const { to, data, sender, headers, body, begun, ended, cutAt, status } = arrival
+    const { to, url, data, sender, headers, body, begun, ended, cutAt, status } = arrival
     this.#underWay.delete(arrival)
-    const seen = { sender, begun, ok: status === 200 }
+    const seen = { sender, begun, ok: status >= 200 && status < 300 }
     if (to === 'jobs') return void this.#history.jobs.push({ ...seen, message: data, ended })
     const { now } = this.#platform
     const signed = {
@@ -170,6 +190,8 @@ export class Load {
     this.#history.attempts.push({
       ...{ ...seen, webhook: to, event: data, id: headers['webhook-id']!, body, genuine },
       ...{ signed: now - ageMs, ended: cutAt ?? ended },
+      url,
+      status,
     })
   }
 }

@@ -25,8 +25,17 @@ export async function runOnPlatform(url: string, { seed, way, kills }: PlatformC
   const database = await driveDatabase(url, 3)
   // only a cron makes up for a lost wake
   const options = { cronMs: 300_000, ...way, deployments: [{}, { MILLRACE_MAX_DRAINS: '20' }] }
-  const platform = new DrivenPlatform(database, options)
   const history = emptyHistory()
+  const { createEarlierEdge } = way
+  const platform: DrivenPlatform = new DrivenPlatform(database, {
+    ...options,
+    ...(createEarlierEdge && {
+      createEarlierEdge(...args) {
+        history.earlierSenders.push(platform.processes.at(-1)!.name)
+        return createEarlierEdge(...args)
+      },
+    }),
+  })
   const load = new Load(platform, history, createRandom(seed))
   try {
     await load.prepare()
