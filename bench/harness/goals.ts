@@ -179,6 +179,23 @@ export const goals: readonly Goal[] = [
   figure('P114', 'an idle poll of 1,000 streams', 'idle-streams-1000', 'buffers', 4_700),
   // more than a quarter, because its lists let tenants take turns
   figure('P114', 'the overview', 'overview-50000', 'buffers', 36_000),
+  ...[
+    figure(
+      'P140',
+      'what Postgres does for a lone event, if `--before` is 0.9.0',
+      'receipts-lone',
+      'all',
+      1.02,
+    ),
+    figure('P140', 'for a burst to 200 customers', 'receipts-wide', 'all', 1.08),
+    figure('P140', 'for a burst of 10 events to each of 20 customers', 'receipts-deep', 'all', 1.08),
+  ].map((goal) => ({ ...goal, against: [earlierBuild] })),
+  figure('P140', 'storage with indexes, at a trickle', 'receipts-trickle', 'bytes', 350),
+  figure('P140', 'the same, with 10 deliveries in a flush', 'receipts-tens', 'bytes', 60),
+  figure('P140', 'a look-up among a thousand receipts', 'receipts-thousand', 'one', 25),
+  figure('P140', 'among a million', 'receipts-million', 'one', 80),
+  figure('P140', 'the receipts of 50 events, among a million', 'receipts-million', 'fifty', 4_000),
+  figure('P140', 'the clean-up after retention', 'receipts-trickle', 'buffers', 12),
   figure('P133', 'a delivery after 30 minutes of a snapshot', 'old-snapshot', 'during', 1_400),
   figure('P133', 'after its end and a vacuum, against the time before it', 'old-snapshot', 'lasting', 1.5),
   ...Object.entries({

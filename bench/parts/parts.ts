@@ -23,6 +23,7 @@ import { memory } from './memory.ts'
 import { oldSnapshot } from './old-snapshot.ts'
 import { publish } from './publish.ts'
 import { queues } from './queues.ts'
+import { receipts } from './receipts.ts'
 import { retention } from './retention.ts'
 import { serverless } from './serverless.ts'
 import { farSteps, steps } from './steps.ts'
@@ -49,6 +50,7 @@ export const parts: readonly Part[] = [
   fanOutPart,
   customers,
   buffers,
+  receipts,
   oldSnapshot,
   badDay,
   delays,

@@ -37,6 +37,7 @@ export const topics: Record<string, string[]> = {
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
   customers: ['buffers', 'bad-day'],
+  receipts: ['receipts'],
   snapshot: ['old-snapshot'],
   delays: ['delays'],
   queues: ['queues', 'bursts'],
