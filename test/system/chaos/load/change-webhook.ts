@@ -1,9 +1,20 @@
-import type { Client } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import type { WebhookDelivery } from '../../../../src/base/api/delivery.ts'
-import type { Millrace } from '../../../../src/millrace.ts'
 import type { Random } from '../../../support/random.ts'
 import type { DeliverySeen, History } from '../history.ts'
+
+/** What the HTTP client and the library have in common. */
+interface Webhooks {
+  get(id: string): Promise<{ offset: number }>
+  deliveries(
+    id: string,
+    range: { state: 'delivered'; limit: number },
+  ): Promise<{ deliveries: WebhookDelivery[] }>
+  update(id: string, change: { url: string }): Promise<unknown>
+  retry(id: string, offset: number): Promise<unknown>
+  seek(id: string, place: { offset: number }): Promise<unknown>
+  stopResend(id: string): Promise<unknown>
+}
 
 /** A webhook whose URL is changed, and whose events are resent. */
 export interface ChangedWebhook {
@@ -18,7 +29,7 @@ export interface ChangedWebhook {
  * Before each change, it writes down the receipts of the newest events.
  */
 export function changesOf(
-  webhooks: Client['webhooks'] | Millrace['webhooks'],
+  webhooks: Webhooks,
   { name, id, url }: ChangedWebhook,
   history: History,
   random: Random,
