@@ -1365,7 +1365,7 @@ BEGIN
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
-        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "isSpared" boolean, "isTimeStopped" boolean)
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "isSpared" boolean, "isTimeStopped" boolean, "isRefused" boolean)
       -- A full join is never a nested loop, which would take quadratic time. The coalesce below keeps it a full join.
       FULL JOIN held h ON h.id = r.id
       LEFT JOIN LATERAL (
@@ -1409,7 +1409,8 @@ BEGIN
           CASE WHEN r.status <> 429 AND NOT r.is_unreached AND ladder.step_at IS NOT NULL
             THEN CASE WHEN r.was_lent_through IS NULL OR r.needs_lender THEN ladder.step_at ELSE r.early_from END END,
           CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
-          r.status
+          -- describe_webhooks counts refusals by this status, and a 503 without Retry-After isn't one (W19)
+          CASE WHEN r."isRefused" THEN r.status END
         FROM changed r
         -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
         CROSS JOIN LATERAL (
