@@ -69,6 +69,7 @@ export interface Tenants {
    *
    * @example
    * await app.store.tenants.revokeLinks('acme')
+   * @throws NOT_FOUND
    */
   revokeLinks(tenant: string, options?: TxOption): Promise<Tenant>
   /**

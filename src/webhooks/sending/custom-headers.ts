@@ -151,7 +151,7 @@ function checkHeader(given: string, value: unknown, parent: string): [string, st
     if (typeof value === 'string' && jsonWithCharset.test(value)) return [name, value]
     throw invalidInput(
       field,
-      'can only be "application/json; charset=utf-8": for another type, give the webhook a format of your own',
+      'can only be "application/json; charset=utf-8". Leave it out for plain JSON. For another type, give the webhook a format of your own',
     )
   }
   if (!isOpen(asRead(name))) throw invalidInput(field, 'cannot be set')

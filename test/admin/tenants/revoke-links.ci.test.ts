@@ -83,6 +83,15 @@ it("H9: ends every kind of a tenant's tokens and nothing else, and later ones wo
   })
 })
 
+it('H9: refuses a misspelled tenant, but not one that only has a run', async () => {
+  const { app, upload } = createServer()
+  const { token } = await upload.token((await upload.send(undefined, { tenant: 'hooli' })).id)
+  await expect(app.store.tenants.revokeLinks('holi')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await expect(app.store.tenants.get('holi')).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  await app.store.tenants.revokeLinks('hooli')
+  expect(await statuses(app, [['/v1/run', token]])).toEqual([401])
+})
+
 it('H9: ends the open requests of another server when its transaction commits, and none after a rollback', async () => {
   const [server, other] = [createServer(), createServer()]
   const { tokens } = await accessOf(server, 'initech')

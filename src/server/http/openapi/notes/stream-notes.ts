@@ -16,7 +16,7 @@ export const streamNotes = {
       'server waits for an event before it returns an empty page.',
     '`type` selects types (`order.created`, `order.*`, several separated by commas), and `tenant` a ' +
       'customer. With a filter, a page can be empty even if there are more events. Continue until `next` ' +
-      'reaches `horizon`.',
+      'equals `horizon`.',
     "An event's `webhookId` is the `webhook-id` header that webhooks send with it. A receiver can use it to find " +
       'the events that it has missed.',
     'All streams share one sequence of offsets, so those of one stream have gaps. If `after` is beyond ' +
