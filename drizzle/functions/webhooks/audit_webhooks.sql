@@ -2,6 +2,8 @@
 -- are parallel. They are passed in, because a deleted webhook has no row. An update without fields has changed nothing.
 --
 -- p_old_url is the URL before an update. Like the new one, it stays out of the event (W21).
+--
+-- The `keyName` of p_by is stored beside `by`, because a server of 0.9.0 shows a customer all of `by` except its name.
 CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
   p_type text,
   p_by json,
@@ -20,6 +22,7 @@ DECLARE
   -- a role whose grants were written by hand may lack these
   v_may_note CONSTANT boolean := has_table_privilege('"millrace"."webhook_changes"', 'INSERT')
     AND has_table_privilege('"millrace"."events"', 'SELECT');
+  v_key_name CONSTANT text := p_by ->> 'keyName';
   v_added record;
 BEGIN
   IF v_count = 0 OR p_by IS NULL OR (p_type = 'webhook.updated' AND p_fields = '{}') THEN
@@ -36,7 +39,8 @@ BEGIN
   END IF;
   v_added := "millrace"."append"('millrace.audit', array_fill(p_type, ARRAY[v_count]), p_ids,
     ARRAY(
-      SELECT row_to_json(d)::text FROM (
+      SELECT CASE WHEN v_key_name IS NULL THEN row_to_json(d)::text
+          ELSE ((to_jsonb(d) #- '{by,keyName}') || jsonb_build_object('keyName', v_key_name))::text END FROM (
         SELECT c.id AS "webhookId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = c.stream_id) AS stream,
             p_fields AS fields, p_by AS "by", CASE WHEN p_fields && '{state,suspended}' THEN (
               SELECT CASE WHEN w.suspended AND p_fields = '{suspended}' THEN 'suspended' ELSE w.state END

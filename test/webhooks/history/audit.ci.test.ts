@@ -246,9 +246,15 @@ it.for(['library', 'key'] as const)(
     const by = { kind, name: user, isCustomer: false }
     expect(shown.map((entry) => entry.by)).toEqual(Array.from({ length: 11 }, () => by))
     const events = [...(await eventsOf(id)), ...(await eventsOf(imported!.id!))]
-    expect(events.map(({ data }) => (data as { by: unknown }).by)).toEqual(
-      Array.from({ length: 13 }, () => ({ ...by, ...(kind === 'key' && { keyName: 'root' }) })),
+    const keyName = kind === 'key' ? 'root' : undefined
+    // a server of 0.9.0 shows a customer all of `by` except its name
+    const recorded = events.map(({ data }) => data as { by: unknown; keyName?: string })
+    expect(recorded.map((data) => [data.by, data.keyName])).toEqual(
+      Array.from({ length: 13 }, () => [by, keyName]),
     )
+    expect(await webhooks.history(imported!.id!)).toEqual([
+      expect.objectContaining({ by: { ...by, keyName } }),
+    ])
   },
 )
 

@@ -13,6 +13,7 @@ import { isWebhookId } from '../webhook-id.ts'
 interface Line extends Omit<HistoryEntry, 'url' | 'next'> {
   offset: number
   url: NonNullable<HistoryEntry['url']> | null
+  keyName: string | null
 }
 
 /**
@@ -32,8 +33,9 @@ export async function getWebhookHistory(
   const [row] = await runQuery<{ history: string }>(db, historyStatement(db, id, limit + 1, cursor))
   if (row === undefined) throw noWebhook()
   const lines = JSON.parse(row.history) as Line[]
-  return lines.slice(0, limit).map(({ offset, url, ...entry }, place) => ({
+  return lines.slice(0, limit).map(({ offset, url, keyName, ...entry }, place) => ({
     ...entry,
+    ...(keyName !== null && { by: { ...entry.by, keyName } }),
     ...(url && { url }),
     next: place + 1 < lines.length ? offset : null,
   }))
@@ -45,7 +47,7 @@ function historyStatement(db: Executor, id: string, count: number, cursor: numbe
   const changes = sql`select e."offset", e.key, e.type, e.data, e.published_at from ${storedEvents(db)} ${before(sql`e."offset"`)}`
   return sql`select array_to_json(array(
       select json_build_object('offset', c."offset", 'type', c.type, 'fields', c.data -> 'fields'::text, 'by', c.data -> 'by'::text,
-        'state', c.data -> 'state'::text, 'at', ${isoText(sql`c.published_at`)},
+        'keyName', c.data -> 'keyName'::text, 'state', c.data -> 'state'::text, 'at', ${isoText(sql`c.published_at`)},
         'url', (select json_build_object('from', u.old_url, 'to', u.new_url) from ${webhookChanges} u
           where u."offset" = c."offset" and u.new_url is not null))
       from ${streams} s cross join lateral (
