@@ -56,6 +56,8 @@ DECLARE
   -- the claims whose webhooks were released, and how many webhooks of each
   v_claims uuid[];
   v_counts integer[];
+  -- p_log, for the receipts
+  v_delivered json;
 BEGIN
   -- Usually all went well, and the webhooks are given back.
   IF true = ALL (p_releases) AND p_flags IS NULL AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
@@ -104,8 +106,13 @@ BEGIN
     IF p_flags IS NOT NULL THEN
       PERFORM "millrace"."take_back_receipts"(p_ids, p_versions, p_flags, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
     END IF;
+    v_delivered := p_log;
+    IF clock_timestamp() > now() + interval '250 milliseconds' THEN
+      SELECT * INTO p_successes, v_delivered
+        FROM "millrace"."add_wait"(p_successes, p_log, (extract(epoch FROM clock_timestamp() - now()) * 1000)::bigint);
+    END IF;
     PERFORM "millrace"."write_receipts"(
-      p_ids, p_versions, p_success_counts, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
+      p_ids, p_versions, p_success_counts, p_successes, v_delivered, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
   END IF;
   v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,

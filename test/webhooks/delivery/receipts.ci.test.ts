@@ -174,6 +174,39 @@ it('W26: a flush whose answer is lost is repeated without a second receipt', asy
   ])
 })
 
+it.for([1, 2])(
+  "W26: a flush that waits for a migration's lock keeps the time of attempt %i",
+  async (attempt) => {
+    await world.webhook({ scheduleMs: [0, 10] })
+    const gate = createGate()
+    if (attempt === 2) world.receiver.answerNext({ status: 500 })
+    world.receiver.answer({ until: gate.opened })
+    const [offset = 0] = await world.publish(['a'])
+    world.start()
+    await expect.poll(() => world.receiver.requests, { timeout: 20_000 }).toHaveLength(attempt)
+    const migration = world.sql(`do $$ begin
+      lock table millrace.webhooks in exclusive mode;
+      while not exists (select from pg_locks where relation = 'millrace.webhooks'::regclass and not granted) loop
+        perform pg_sleep(0.01);
+      end loop;
+      perform pg_sleep(2);
+    end $$`)
+    await world.until(
+      `select from pg_locks where relation = 'millrace.webhooks'::regclass and mode = 'ExclusiveLock' and granted`,
+      (rows) => rows.length > 0,
+    )
+    gate.open()
+    await migration
+    const unlockedAt = Date.now()
+    await stored(1)
+    const [receipt] = await world.sql<{ at: Date }>(
+      `select delivered_at as at from millrace.event_receipts('orders', $1)`,
+      [offset],
+    )
+    expect(unlockedAt - +receipt!.at).toBeGreaterThan(1_000)
+  },
+)
+
 it('W26: a worker keeps every success until it is saved, with the time at which it ended', () => {
   const successes = new Successes()
   const answer = { kind: 'answer', status: 200, retryAfter: null, body: '', durationMs: 1 } as const
