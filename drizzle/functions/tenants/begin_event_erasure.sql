@@ -31,6 +31,9 @@ BEGIN
         WHERE w.stream_id = v_stream_id AND w.tenant IS NOT NULL AND (w.lease_until > clock_timestamp()
           OR EXISTS (SELECT FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = ANY (v_gone) OFFSET 0)
           OR EXISTS (SELECT FROM "millrace"."attempts" a WHERE a.webhook_id = w.id AND a."offset" = ANY (v_gone) OFFSET 0)
+          OR EXISTS (SELECT FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = w.id
+            AND r.bin = ANY (ARRAY(SELECT DISTINCT unnest("millrace"."receipt_bins"(o)) FROM unnest(v_gone) AS o))
+            AND EXISTS (SELECT FROM unnest(v_gone) AS o WHERE o BETWEEN r.first_offset AND r.last_offset OFFSET 0) OFFSET 0)
           OR EXISTS (SELECT FROM "millrace"."sent_requests" r WHERE r.webhook_id = w.id AND r."offset" = ANY (v_gone) OFFSET 0)));
   END IF;
   WITH noted AS (

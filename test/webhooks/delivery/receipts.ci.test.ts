@@ -289,6 +289,16 @@ it('O3: an erasure deletes its receipts at once, and leaves the others', async (
   expect((await listAttempts(world.db, shared.id)).attempts).toMatchObject([{ offset: offsets[2] }])
 })
 
+it("O3: erasing an event that was trimmed deletes its receipt at its tenant's webhook", async () => {
+  await world.webhook({ tenant: 'acme' })
+  await world.publishFor(['acme', 'acme'])
+  await deliver(2)
+  const { offset } = (await store.stream('orders').read()).events[0]!
+  await store.stream('orders').trim(offset)
+  await store.stream('orders').erase([offset])
+  expect(await world.sql('select count from millrace.delivery_receipts')).toEqual([{ count: 1 }])
+})
+
 it("W26: a deleted webhook's receipts are hidden at once, and deleted by the next scan", async () => {
   const [gone, kept] = [await world.webhook(), await world.webhook()]
   const [offset = 0] = await world.publish(['a'])
