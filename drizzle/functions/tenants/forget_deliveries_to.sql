@@ -9,6 +9,8 @@ PLANNER (no_jit) AS $$
 DECLARE
   v_last CONSTANT bigint := (SELECT max(o) FROM unnest(p_offsets) AS o);
   v_ids text[] := p_webhook_ids || ARRAY(SELECT w.id FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id AND w.tenant IS NULL);
+  -- a flush that passes the events during this call commits receipts that it doesn't see
+  v_was_behind CONSTANT boolean := EXISTS (SELECT FROM "millrace"."webhooks" w WHERE w.id = ANY (v_ids) AND w."offset" < v_last);
   v_freed_ids text[];
   v_freed_units text[];
 BEGIN
@@ -23,7 +25,7 @@ BEGIN
           SELECT FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = w.id AND s."offset" = ANY (p_offsets)))
       ORDER BY w.id FOR UPDATE);
   IF cardinality(v_ids) = 0 THEN
-    RETURN false;
+    RETURN v_was_behind;
   END IF;
   DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = ANY (v_ids) AND s."offset" = ANY (p_offsets);
   WITH gone AS (

@@ -299,6 +299,27 @@ it("O3: erasing an event that was trimmed deletes its receipt at its tenant's we
   expect(await world.sql('select count from millrace.delivery_receipts')).toEqual([{ count: 1 }])
 })
 
+it("O3: a receipt that is committed while its tenant's erasure waits for the flush is swept", async () => {
+  const { id } = await world.webhook()
+  await world.publishFor(['acme'])
+  const { offset } = (await store.stream('orders').read()).events[0]!
+  const flush = world.sql(`do $$ begin
+    update millrace.webhooks set "offset" = ${offset};
+    perform millrace.write_receipts('{${id}}', '{1}', '{1}', array['[[${offset},200,1,0]]'], null, '{}', null);
+    while not exists (select from pg_locks where not granted and pg_backend_pid() = any (pg_blocking_pids(pid))) loop
+      perform pg_sleep(0.01);
+    end loop;
+  end $$`)
+  await world.until(
+    `select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'`,
+    (rows) => rows.length > 0,
+  )
+  await Promise.all([store.tenants.erase('acme'), flush])
+  await world.sql('update millrace.erased_events set due_at = now()')
+  await world.sql('select millrace.sweep_erased(100)')
+  expect(await world.sql('select from millrace.delivery_receipts')).toEqual([])
+})
+
 it("W26: a deleted webhook's receipts are hidden at once, and deleted by the next scan", async () => {
   const [gone, kept] = [await world.webhook(), await world.webhook()]
   const [offset = 0] = await world.publish(['a'])
