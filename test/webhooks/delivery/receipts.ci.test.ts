@@ -320,6 +320,20 @@ it("O3: a receipt that is committed while its tenant's erasure waits for the flu
   expect(await world.sql('select from millrace.delivery_receipts')).toEqual([])
 })
 
+it('D4: the daily scan reads few receipts for each former URL that is still named', async () => {
+  const { id } = await world.webhook()
+  await flushed(id, 3_000, 1)
+  // the URL has changed after each 30 deliveries
+  await world.sql(`update millrace.delivery_receipts r set version = n.version from (
+    select id, (row_number() over (order by at) - 1) / 30 as version from millrace.delivery_receipts) n where n.id = r.id`)
+  await world.sql(`insert into millrace.former_urls (webhook_id, last_version, url, replaced_at)
+    select webhook_id, version, 'https://example.com/' || version, max(at) from millrace.delivery_receipts group by 1, 2`)
+  await world.sql('vacuum full millrace.delivery_receipts')
+  const { entries } = await readsOf(world.db, scan)
+  expect(await formerUrls()).toHaveLength(100)
+  expect(entries).toBeLessThan(2_000)
+})
+
 it("W26: a deleted webhook's receipts are hidden at once, and deleted by the next scan", async () => {
   const [gone, kept] = [await world.webhook(), await world.webhook()]
   const [offset = 0] = await world.publish(['a'])
