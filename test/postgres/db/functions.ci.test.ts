@@ -645,6 +645,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
     await call('can_decrypt', 'w', null, null, ['k'])
+    await call('describe_alerts', ['webhook.disabled'], ['w'], ['{}'], '[]')
     await call('add_wait', ['[[2,200,1,0]]'], '[]', 300)
     await call('write_receipts', ['w'], [0], [2], ['[[2,200,1,0],[3,200,1,0]]'], '[]', [], null)
     await call('take_back_receipts', ['w'], [0], '{"w": ["isRepeat"]}', ['[[4,200,1,0]]'], '[]', [])
