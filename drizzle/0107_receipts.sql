@@ -109,6 +109,22 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/add_wait.sql
+-- Returns the arguments p_entries and p_log of write_receipts for a flush that has waited p_ms, such as for a migration's lock. A delivery's
+-- time is stored as its distance to the writing of its row, and the worker only knows the distance to the start of the flush.
+CREATE OR REPLACE FUNCTION "millrace"."add_wait"(p_entries text[], p_log json, p_ms bigint, OUT o_entries text[], OUT o_log json)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  o_entries := ARRAY(
+    SELECT (
+        SELECT '[[' || string_agg(array_to_string(f.fields[:3] || (f.fields[4]::bigint + p_ms)::text || f.fields[5:], ','), '],[' ORDER BY e.n) || ']]'
+          FROM unnest(string_to_array(btrim(l.entries, '[]'), '],[')) WITH ORDINALITY AS e (entry, n), string_to_array(e.entry, ',') AS f (fields))
+      FROM unnest(p_entries) WITH ORDINALITY AS l (entries, n) ORDER BY l.n);
+  SELECT json_agg(a.entry::jsonb || jsonb_build_object('agoMs', coalesce((a.entry ->> 'agoMs')::bigint, 0) + p_ms)) INTO o_log
+    FROM json_array_elements(p_log) AS a (entry) WHERE a.entry ->> 'outcome' = 'delivered';
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/base/is_deeper_than.sql
 -- Whether a JSON text is nested deeper than p_levels. It doesn't parse the text, so no depth can exhaust the stack. Unpaired brackets
 -- may count as too deep.
@@ -232,6 +248,80 @@ EXCEPTION
     GET STACKED DIAGNOSTICS v_table = TABLE_NAME, v_constraint = CONSTRAINT_NAME;
     PERFORM "millrace"."note_refusal"(p_kind, p_name, SQLSTATE, v_table, v_constraint);
     RETURN false;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/audit_webhooks.sql
+-- Publishes the same change of some webhooks on millrace.audit, after the caller has written their rows. p_ids and the next two arrays
+-- are parallel. They are passed in, because a deleted webhook has no row. An update without fields has changed nothing.
+--
+-- p_old_url is the URL before an update. Like the new one, it stays out of the event (W21).
+--
+-- The `keyName` of p_by is stored beside `by`, because a server of 0.9.0 shows a customer all of `by` except its name.
+CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
+  p_type text,
+  p_by json,
+  p_fields text[],
+  p_ids text[],
+  p_stream_ids integer[],
+  p_tenants text[],
+  p_old_url text
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  -- the changes that the webhook's own row lists. Older ones go to `webhook_changes`
+  v_kept CONSTANT integer := 50;
+  v_count CONSTANT integer := coalesce(cardinality(p_ids), 0);
+  -- a role whose grants were written by hand may lack these
+  v_may_note CONSTANT boolean := has_table_privilege('"millrace"."webhook_changes"', 'INSERT')
+    AND has_table_privilege('"millrace"."events"', 'SELECT');
+  v_key_name CONSTANT text := p_by ->> 'keyName';
+  v_added record;
+BEGIN
+  IF v_count = 0 OR p_by IS NULL OR (p_type = 'webhook.updated' AND p_fields = '{}') THEN
+    RETURN;
+  END IF;
+  -- A role with grants of its own could always change webhooks without publishing, and has to keep working.
+  IF NOT (has_function_privilege('"millrace"."append"'::regproc::oid, 'EXECUTE')
+      AND has_function_privilege('"millrace"."wake_stream"(integer)', 'EXECUTE')
+      AND has_table_privilege('"millrace"."streams"', 'SELECT')
+      AND has_table_privilege('"millrace"."webhooks"', 'SELECT') AND has_table_privilege('"millrace"."webhooks"', 'UPDATE')) THEN
+    RAISE WARNING 'the role % may not publish on millrace.audit, so this change of a webhook is not recorded', current_user
+      USING HINT = 'Run `millrace grants --check`.';
+    RETURN;
+  END IF;
+  v_added := "millrace"."append"('millrace.audit', array_fill(p_type, ARRAY[v_count]), p_ids,
+    ARRAY(
+      SELECT CASE WHEN v_key_name IS NULL THEN row_to_json(d)::text
+          ELSE ((to_jsonb(d) #- '{by,keyName}') || jsonb_build_object('keyName', v_key_name))::text END FROM (
+        SELECT c.id AS "webhookId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = c.stream_id) AS stream,
+            p_fields AS fields, p_by AS "by", CASE WHEN p_fields && '{state,suspended}' THEN (
+              SELECT CASE WHEN w.suspended AND p_fields = '{suspended}' THEN 'suspended' ELSE w.state END
+                FROM "millrace"."webhooks" w WHERE w.id = c.id) END AS state
+          FROM unnest(p_ids, p_stream_ids) AS c (id, stream_id)) d),
+    array_fill(NULL::text, ARRAY[v_count]), NULL, NULL, p_tenants);
+  IF v_may_note AND (p_type = 'webhook.created' OR 'url' = ANY (p_fields)) THEN
+    INSERT INTO "millrace"."webhook_changes" ("offset", webhook_id, tenant, old_url, new_url)
+      SELECT c."offset", c.id, c.tenant, p_old_url, (SELECT w.url FROM "millrace"."webhooks" w WHERE w.id = c.id)
+        FROM unnest(v_added.o_offsets, p_ids, p_tenants) AS c ("offset", id, tenant);
+  END IF;
+  FOR n IN 1 .. v_count LOOP
+    CONTINUE WHEN p_tenants[n] IS NOT NULL;
+    IF v_may_note THEN
+      INSERT INTO "millrace"."webhook_changes" ("offset", webhook_id)
+        SELECT e."offset", p_ids[n] FROM "millrace"."events" e
+          WHERE e.stream_id = v_added.o_stream_id
+            AND e."offset" = (SELECT w.audit_offsets[v_kept] FROM "millrace"."webhooks" w WHERE w.id = p_ids[n])
+        ON CONFLICT DO NOTHING;
+    END IF;
+    UPDATE "millrace"."webhooks" w SET audit_offsets = (v_added.o_offsets[n] || w.audit_offsets)[:v_kept] WHERE w.id = p_ids[n];
+  END LOOP;
+  PERFORM "millrace"."wake_stream"(v_added.o_stream_id);
 END
 $$;
 --> statement-breakpoint
@@ -372,6 +462,8 @@ SET jit = off AS $$
 DECLARE
   v_last CONSTANT bigint := (SELECT max(o) FROM unnest(p_offsets) AS o);
   v_ids text[] := p_webhook_ids || ARRAY(SELECT w.id FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id AND w.tenant IS NULL);
+  -- a flush that passes the events during this call commits receipts that it doesn't see
+  v_was_behind CONSTANT boolean := EXISTS (SELECT FROM "millrace"."webhooks" w WHERE w.id = ANY (v_ids) AND w."offset" < v_last);
   v_freed_ids text[];
   v_freed_units text[];
 BEGIN
@@ -386,7 +478,7 @@ BEGIN
           SELECT FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = w.id AND s."offset" = ANY (p_offsets)))
       ORDER BY w.id FOR UPDATE);
   IF cardinality(v_ids) = 0 THEN
-    RETURN false;
+    RETURN v_was_behind;
   END IF;
   DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = ANY (v_ids) AND s."offset" = ANY (p_offsets);
   WITH gone AS (
@@ -407,6 +499,80 @@ BEGIN
   RETURN true;
 END
 $$;
+--> statement-breakpoint
+-- From drizzle/functions/tenants/begin_event_erasure.sql
+-- Starts to erase single events: it deletes them and their deliveries, and leaves the rest to sweep_erased. They may be gone
+-- already. It ignores offsets that an event can still get. o_delivering has the webhooks that may be sending one, at most 100.
+--
+-- It runs with its owner's privileges, like append, because events can only be deleted by such functions.
+CREATE OR REPLACE FUNCTION "millrace"."begin_event_erasure"(p_stream text, p_offsets bigint[], OUT o_events integer, OUT o_delivering text[])
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$
+DECLARE
+  v_stream_id integer;
+  v_horizon bigint;
+  v_offsets bigint[];
+  v_stored bigint[];
+  v_gone bigint[];
+  v_ids text[] := '{}';
+BEGIN
+  PERFORM "millrace"."assert_caller"('"millrace"."begin_event_erasure"');
+  SELECT s.id INTO v_stream_id FROM "millrace"."streams" s WHERE s.name = p_stream;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  SELECT h.o_horizon INTO v_horizon FROM "millrace"."horizon"(v_stream_id) h;
+  v_stored := ARRAY(SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = v_stream_id AND e."offset" = ANY (p_offsets));
+  v_offsets := ARRAY(SELECT o FROM unnest(p_offsets) AS o WHERE o <= v_horizon UNION SELECT unnest(v_stored));
+
+  -- Nothing says whose an event was once it is gone, so this reads the log of each of the stream's webhooks.
+  v_gone := ARRAY(SELECT unnest(v_offsets) EXCEPT SELECT unnest(v_stored) EXCEPT SELECT e."offset" FROM "millrace"."erased_events" e
+    WHERE e.stream_id = v_stream_id AND e."offset" = ANY (v_offsets) AND e.webhook_ids IS NOT NULL);
+  IF v_gone <> '{}' THEN
+    v_ids := ARRAY(
+      SELECT w.id FROM "millrace"."webhooks" w
+        WHERE w.stream_id = v_stream_id AND w.tenant IS NOT NULL AND (w.lease_until > clock_timestamp()
+          OR EXISTS (SELECT FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = ANY (v_gone) OFFSET 0)
+          OR EXISTS (SELECT FROM "millrace"."attempts" a WHERE a.webhook_id = w.id AND a."offset" = ANY (v_gone) OFFSET 0)
+          OR EXISTS (SELECT FROM "millrace"."delivery_receipts" r WHERE r.webhook_id = w.id
+            AND r.bin = ANY (ARRAY(SELECT DISTINCT unnest("millrace"."receipt_bins"(o)) FROM unnest(v_gone) AS o))
+            AND EXISTS (SELECT FROM unnest(v_gone) AS o WHERE o BETWEEN r.first_offset AND r.last_offset OFFSET 0) OFFSET 0)
+          OR EXISTS (SELECT FROM "millrace"."sent_requests" r WHERE r.webhook_id = w.id AND r."offset" = ANY (v_gone) OFFSET 0)));
+  END IF;
+  WITH noted AS (
+    INSERT INTO "millrace"."erased_events" AS n (stream_id, "offset", due_at, notices_through, webhook_ids)
+      SELECT v_stream_id, o, 'epoch', o, CASE WHEN o = ANY (v_gone) THEN v_ids ELSE ARRAY(
+          SELECT w.id FROM "millrace"."webhooks" w WHERE w.stream_id = v_stream_id
+            AND w.tenant = (SELECT e.tenant FROM "millrace"."events" e WHERE e.stream_id = v_stream_id AND e."offset" = o)) END
+        FROM unnest(v_offsets) AS o ORDER BY o
+      ON CONFLICT (stream_id, "offset") DO UPDATE SET due_at = excluded.due_at, last = false,
+        notices_through = coalesce(n.notices_through, excluded.notices_through), webhook_ids = coalesce(n.webhook_ids, excluded.webhook_ids)
+      RETURNING n.webhook_ids
+  )
+  SELECT ARRAY(SELECT DISTINCT unnest(n.webhook_ids) FROM noted n) INTO v_ids;
+
+  o_delivering := ARRAY(
+    SELECT w.id FROM "millrace"."webhooks" w
+      WHERE w.id = ANY (v_ids || ARRAY(SELECT a.id FROM "millrace"."webhooks" a WHERE a.stream_id = v_stream_id AND a.tenant IS NULL))
+        AND w.lease_until > clock_timestamp() AND (w."offset" < (SELECT max(o) FROM unnest(v_offsets) AS o)
+          OR EXISTS (SELECT FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = ANY (v_offsets) OFFSET 0))
+      LIMIT 100);
+  PERFORM "millrace"."forget_deliveries_to"(v_stream_id, v_offsets, v_ids);
+  DELETE FROM "millrace"."events" e WHERE e.stream_id = v_stream_id AND e."offset" = ANY (v_stored);
+  GET DIAGNOSTICS o_events = ROW_COUNT;
+  DELETE FROM "millrace"."webhook_changes" c WHERE p_stream = 'millrace.audit' AND c."offset" = ANY (v_stored);
+  -- waits for whoever has read them and is creating their runs, so that the next step finds those
+  PERFORM FROM "millrace"."job_triggers" t
+    WHERE t.stream_id = v_stream_id AND t.consumer IS NULL AND t."offset" < (SELECT max(o) FROM unnest(v_stored) AS o)
+    ORDER BY t.queue_id, t.cancels FOR SHARE;
+  DELETE FROM "millrace"."cancellations" c WHERE c."offset" = ANY (v_stored)
+    AND c.queue_id = ANY (ARRAY(SELECT t.queue_id FROM "millrace"."job_triggers" t WHERE t.stream_id = v_stream_id AND t.cancels));
+  -- if the caller doesn't finish, housekeeping continues within a minute
+  PERFORM "millrace"."wake_stream"(s.id) FROM "millrace"."streams" s WHERE s.name = 'millrace.webhooks';
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."begin_event_erasure"(text, bigint[]) FROM PUBLIC;
 --> statement-breakpoint
 -- From drizzle/functions/webhooks/begin_resend.sql
 -- Saves what a seek of a locked webhook back to p_offset is about to delete, so that end_resend can restore it (W23). The deliveries go to
@@ -460,7 +626,8 @@ $$;
 -- Deletes the former URLs of a webhook that no receipt names, unless the worker that had one can still write a receipt. It waits for
 -- no lock. It is one statement, so it sees a worker's last receipts together with the end of its lease.
 --
--- Versions have no index, so it searches the time in which the webhook had the URL. The hours allow for a clock that was set back.
+-- Versions have no index, so it searches the time in which the webhook had the URL. Only if that has no receipt, it adds an hour on
+-- each side, for a clock that was set back.
 CREATE OR REPLACE FUNCTION "millrace"."forget_former_urls"(p_webhook_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -476,12 +643,13 @@ BEGIN
           WHERE b.webhook_id = p_webhook_id AND b.last_version < u.last_version ORDER BY b.last_version DESC LIMIT 1) previous ON true
       WHERE u.webhook_id = p_webhook_id
         AND (u.lease_token = (SELECT w.lease_token FROM "millrace"."webhooks" w WHERE w.id = p_webhook_id)) IS NOT TRUE
-        AND (
-          SELECT r.version <= u.last_version FROM "millrace"."delivery_receipts" r
-            WHERE r.webhook_id = p_webhook_id AND r.count > 0 AND r.at >= coalesce(previous.replaced_at - interval '1 hour', '-infinity')
-              AND r.version > coalesce(previous.last_version, -1)
-              AND (r.version <= u.last_version OR r.at > u.replaced_at + interval '1 hour')
-            ORDER BY r.at LIMIT 1) IS NOT TRUE
+        AND NOT EXISTS (
+          SELECT FROM unnest('{0,1 hour}'::interval[]) AS m (margin) WHERE (
+            SELECT r.version <= u.last_version FROM "millrace"."delivery_receipts" r
+              WHERE r.webhook_id = p_webhook_id AND r.count > 0 AND r.at >= coalesce(previous.replaced_at - m.margin, '-infinity')
+                AND r.version > coalesce(previous.last_version, -1)
+                AND (r.version <= u.last_version OR r.at > u.replaced_at + m.margin)
+              ORDER BY r.at LIMIT 1) OFFSET 0)
       FOR UPDATE OF u SKIP LOCKED));
 END
 $$;
@@ -1616,6 +1784,8 @@ DECLARE
   -- the claims whose webhooks were released, and how many webhooks of each
   v_claims uuid[];
   v_counts integer[];
+  -- p_log, for the receipts
+  v_delivered json;
 BEGIN
   -- Usually all went well, and the webhooks are given back.
   IF true = ALL (p_releases) AND p_flags IS NULL AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
@@ -1664,8 +1834,13 @@ BEGIN
     IF p_flags IS NOT NULL THEN
       PERFORM "millrace"."take_back_receipts"(p_ids, p_versions, p_flags, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
     END IF;
+    v_delivered := p_log;
+    IF clock_timestamp() > now() + interval '250 milliseconds' THEN
+      SELECT * INTO p_successes, v_delivered
+        FROM "millrace"."add_wait"(p_successes, p_log, (extract(epoch FROM clock_timestamp() - now()) * 1000)::bigint);
+    END IF;
     PERFORM "millrace"."write_receipts"(
-      p_ids, p_versions, p_success_counts, p_successes, p_log, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
+      p_ids, p_versions, p_success_counts, p_successes, v_delivered, coalesce(v_held.o_busy || v_held.o_lost, '{}'), p_worker);
   END IF;
   v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,

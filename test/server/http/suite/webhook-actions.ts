@@ -267,6 +267,7 @@ export function webhookActionSuite(api: Api): void {
           updatedAt: expect.stringMatching(/Z$/),
         },
         attempts: 3,
+        receipts: [],
       }
       expect(deliveries[1]).toEqual(retrying)
       const one = await api.call('GET', `/v1/webhooks/${id}/deliveries/${offsets[1]}`)
