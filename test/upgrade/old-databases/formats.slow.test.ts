@@ -212,6 +212,10 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
         !had('backlog') && { backlog: all, routed_streams: ['SELECT', 'INSERT', 'UPDATE'] }),
       ...(format < 12 && { set_aside: all, saved_deliveries: all, webhook_changes: ['SELECT', 'INSERT'] }),
       ...(format < 7 && needed),
+      ...(!had('workers') && { workers: ['SELECT'] }),
+      ...(!had('deployments') && { deployments: ['SELECT'] }),
+      delivery_receipts: all,
+      former_urls: all,
       ...(format < 8 && { ancestry: ['SELECT'] }),
     }).flatMap(([name, privileges]) =>
       privileges.map((privilege) => ({ role: limited.name, name, privilege, grantable: false })),
@@ -374,7 +378,12 @@ it('gives a role with hand-picked grants what the functions of the last release 
     revoke execute on function millrace.relay_state from ${app.name}`,
   )
   expect((await migrate(db, { files })).roles).toEqual([{ name: app.name, kind: 'custom' }])
-  expect(await missingGrants(app.db)).toEqual(['INSERT on table api_keys', 'UPDATE on table api_keys'])
+  expect(await missingGrants(app.db)).toEqual([
+    // new, and it shows URLs
+    'EXECUTE on routine event_receipts',
+    'INSERT on table api_keys',
+    'UPDATE on table api_keys',
+  ])
   const store = createMillrace({ db: app.db, webhooks: { targets: { allowInsecure: true } } })
   await store.stream('bills').publish({ type: 'bill.sent', data: 1 })
   const { id } = await store.webhooks.create({ stream: 'bills', url: `${receiver.url}/new`, from: 'now' })

@@ -281,12 +281,13 @@ const needsOf: Record<string, Needs> = {
   '0106_lose_nothing': { 'INSERT horizon_marks': { workers: 'SELECT', deployments: 'SELECT' } },
   // `event_receipts` shows URLs, so a grant on `event_deliveries` doesn't stand for it
   '0107_receipts': {
-    'INSERT successes': { delivery_receipts: all },
+    'INSERT attempts': { delivery_receipts: all },
     'SELECT successes': { delivery_receipts: 'SELECT', events: 'SELECT (stream_id, "offset")' },
     'SELECT attempts': { delivery_receipts: 'SELECT' },
     'SELECT webhooks': { former_urls: 'SELECT' },
     'UPDATE webhooks': { former_urls: 'INSERT' },
-    'UPDATE scans': { delivery_receipts: 'SELECT, UPDATE, DELETE', former_urls: 'UPDATE, DELETE' },
+    // whoever has this runs the daily scans, even if it only gets `scans` in the same upgrade
+    'DELETE deliveries': { delivery_receipts: 'SELECT, UPDATE, DELETE', former_urls: 'UPDATE, DELETE' },
   },
 }
 
