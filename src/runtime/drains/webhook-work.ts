@@ -88,9 +88,9 @@ export class WebhookWork {
     return Math.min(...this.ids.map((id) => this.#known.get(id)!.since))
   }
 
-  /** How many places are taken by endpoints that hang. */
+  /** How many places are taken by slow requests, and by endpoints that hang. */
   get slowPlaces(): number {
-    return this.#working.reduce((sum, lane) => sum + (lane.isHeldUp ? lane.underway : 0), 0)
+    return this.#working.reduce((sum, lane) => sum + lane.slowPlaces, 0)
   }
 
   /** How many more webhooks to claim. What this drain can't start soon is left for others. */
@@ -100,7 +100,7 @@ export class WebhookWork {
     const working = this.#working.filter((lane) => !lane.awaitsFormat)
     if (bounds.memory.isFull && working.length > 0) return 0
     if (isScarce) {
-      const used = working.reduce((sum, lane) => sum + Math.max(1, lane.isHeldUp ? lane.underway : 0), 0)
+      const used = working.reduce((sum, lane) => sum + Math.max(1, lane.slowPlaces), 0)
       return Math.max(0, maxSends - this.#options.takenPlaces() - used)
     }
     const sending = working.filter((lane) => !lane.isHeldUp && !lane.isAllSent).length
@@ -143,11 +143,17 @@ export class WebhookWork {
 
   /**
    * Gives back webhooks that have run out of time while they waited, and those that were claimed before `turnBefore`.
+   * If slow requests have taken all places, it also gives back those without a place, for another drain (W4).
    */
   review(turnBefore: number): void {
-    for (const lane of this.#working)
-      if (this.#known.get(lane.webhook.id)!.since < turnBefore) lane.stop()
+    const { isScarce, settings } = this.#options.capacity
+    const isFull = isScarce && this.slowPlaces >= Math.max(1, settings.maxSends - this.#options.takenPlaces())
+    for (const lane of this.#working) {
+      const lacksPlace = isFull && lane.underway === 0 && !lane.awaitsFormat
+      if (lacksPlace || this.#known.get(lane.webhook.id)!.since < turnBefore) lane.stop()
       else lane.look()
+      if (lacksPlace) lane.abandon()
+    }
   }
 
   /** Ends everything at once. Leases that are left expire by themselves. */
