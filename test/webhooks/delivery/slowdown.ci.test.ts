@@ -127,6 +127,20 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
     expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 24, slowdown: null })
   })
 
+  it('W19: gets no slowdown from refused retries that make dead letters', async () => {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant, maxAttempts: 2, scheduleMs: [0, 10 * second] })
+    platform.endpoints.answer = ({ data }) => (data === 23 ? {} : { status: 429, afterMs: 20 })
+    await platform.publish(numbered(23, () => ({ tenant })))
+    await platform.advance(3 * second)
+    // a success ends the run of refusals, before the retries
+    await platform.publish([{ data: 23, tenant }])
+    await platform.advance(15 * second)
+    await platform.publish([{ data: 24, tenant }])
+    await platform.advance(2 * second)
+    expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 23, slowdown: null })
+  })
+
   it('W19: gets full speed a minute after its slowdown began, whatever it refuses meanwhile', async () => {
     const platform = await startPlatform(way)
     await platform.webhook('shop', { tenant })
