@@ -1610,7 +1610,9 @@ BEGIN
         last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
         updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
         lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
-        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from,
+        -- a dead letter keeps this time, or describe_webhooks would count its last retry as a refused first attempt (W19)
+        first_failed_at = coalesce(CASE WHEN d.attempts > 0 THEN d.first_failed_at END, excluded.first_failed_at),
+        early_tries = excluded.early_tries, lent_from = excluded.lent_from,
         first_status = CASE WHEN d.attempts > 0 THEN d.first_status ELSE excluded.first_status END,
         is_given_up = excluded.is_given_up, has_one_try = CASE WHEN excluded.state <> 'dead' THEN d.has_one_try END
         WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
