@@ -106,9 +106,13 @@ async function loseForwarder(scene: Scene, lose: (forwarder: Forwarder) => void)
   await scene.addCustomer('busy')
   scene.startTraffic('busy')
   await delay(3_000)
+  // the checkout of `--before` may have no receipts
+  const { rows: logs } = await scene.pool.query<{ name: string }>(
+    `select coalesce(to_regclass('millrace.delivery_receipts'), 'millrace.successes')::text as name`,
+  )
   const lastSender = async (): Promise<Forwarder | undefined> => {
     const { rows } = await scene.pool.query<{ worker: string }>(
-      `select s.worker from millrace.successes s join millrace.webhooks w on w.id = s.webhook_id
+      `select s.worker from ${logs[0]!.name} s join millrace.webhooks w on w.id = s.webhook_id
          where w.tenant = 'busy' order by s.id desc limit 1`,
     )
     return scene.forwarders.find(({ name }) => name === rows[0]?.worker)
