@@ -2,8 +2,7 @@
 // schema's output, which a second run could reject or change again, and notes that in a header.
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { checksum } from '../../base/json/checksum.ts'
-import { copyWritten, Serialized } from '../../base/json/copy-written.ts'
-import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { jsonTextOf, copyWritten, Serialized } from '../../base/json/json-text-of.ts'
 import { mistakeOf } from '../../base/json/schema-mistake.ts'
 import type { Mistake } from '../../base/json/validation/check.ts'
 import type { StandardSchema } from '../../base/json/standard-schema.ts'

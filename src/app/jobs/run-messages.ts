@@ -1,4 +1,4 @@
-import { Serialized, withSerializedData } from '../../base/json/copy-written.ts'
+import { Serialized, withSerializedData } from '../../base/json/json-text-of.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import type { ServedJob } from '../../server/http/context.ts'
 import { withJobDefaults } from '../../work/queues/send-arguments.ts'

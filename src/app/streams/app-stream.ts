@@ -26,7 +26,7 @@ import type { AppStream, EventSelection } from './stream-types.ts'
 import { ofAppStream } from '../../base/errors/known-options.ts'
 import { refuseUnknown } from '../../base/errors/unknown-options.ts'
 import { parseData } from '../../base/json/parse-data.ts'
-import { withSerializedData } from '../../base/json/copy-written.ts'
+import { withSerializedData } from '../../base/json/json-text-of.ts'
 
 type Handle = StreamHandle<EventMap>
 

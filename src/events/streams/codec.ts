@@ -1,8 +1,7 @@
 import { describeError } from '../../base/errors/describe-error.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { parseData } from '../../base/json/parse-data.ts'
-import { Serialized } from '../../base/json/copy-written.ts'
-import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { jsonTextOf, Serialized } from '../../base/json/json-text-of.ts'
 import type { StoredEvent } from './event.ts'
 
 /** Turns the data of a stream's events into JSON text, and back. */

@@ -9,10 +9,15 @@ import {
 import { mayBeBatched, type Transaction } from './adapters/clients.ts'
 import { transactionCounts } from './adapters/app-transaction.ts'
 import { lending } from './adapters/lend.ts'
-import { appTransactionsOf, finishBeforeEnd, watchDrizzle } from './adapters/watch-drizzle.ts'
+import {
+  appTransactionsOf,
+  finishBeforeEnd,
+  isAppTransaction,
+  watchDrizzle,
+} from './adapters/watch-drizzle.ts'
 import type { TellingDb } from './after-commit.ts'
 import { copyArguments } from './copy-arguments.ts'
-import { refusedRepeat } from './guard-repeats.ts'
+import { refusedRepeat, replays } from './guard-repeats.ts'
 import { refusedCall, refusedLate } from './guard-writes.ts'
 import { hold, type HoldParts } from './held-call.ts'
 import { assertJoined, assertNoBareTx, besideTransaction } from './open-transaction.ts'
@@ -148,7 +153,7 @@ function enter<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
-  const repeat = call.adds && refusedRepeat(name, call.adds, given)
+  const repeat = call.adds && replays.running > 0 ? refusedRepeat(name, call.adds, given) : undefined
   if (repeat !== undefined) return repeat
   const options = optionsOf(call, given)
   const tx = options?.tx
@@ -156,7 +161,7 @@ function enter<Opened extends Target>(
   const needsTx = isWrite && call.options !== undefined
   const db = (): Db => path.open().db
   const refused =
-    lending.hasBegun || transactionCounts.running > 0
+    lending.hasBegun || (transactionCounts.running > 0 && !isAppTransaction(tx))
       ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
       : undefined
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)

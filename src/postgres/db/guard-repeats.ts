@@ -6,9 +6,13 @@ export type RepeatGuard = (call: string) => Error | undefined
 
 const context = createAsyncContext<RepeatGuard>()
 
+/** While no replay is running, calls skip the check. */
+export const replays: { running: number } = { running: 0 }
+
 /** Runs a handler that is replayed. Its calls are checked until the promise of `work` settles. */
 export function guardRepeats<T>(guard: RepeatGuard, work: () => Promise<T>): Promise<T> {
-  return context.run(guard, work)
+  replays.running++
+  return context.run(guard, work).finally(() => replays.running--)
 }
 
 /** Runs what only happens to start in such a handler. */

@@ -26,6 +26,11 @@ export function watchDrizzle(): void {
   isWatching = true
 }
 
+/** Whether a `tx` is that of a transaction or savepoint that the app has begun with Drizzle. */
+export function isAppTransaction(tx: Transaction | false | undefined): boolean {
+  return transactions.has(tx as object)
+}
+
 /** The transaction of a `tx`, and those around it. None for other clients, and for a `tx` that its loan watches. */
 export function appTransactionsOf(tx: Transaction | false | undefined): AppTransaction[] {
   if (!tx || drizzleKind(tx) === '' || (lending.hasBegun && loanOf(tx) !== undefined)) return []
