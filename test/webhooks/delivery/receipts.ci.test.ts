@@ -383,7 +383,7 @@ it.for([1, 10])('D4: with %i in a flush, receipts are cheap to find and to delet
   const find = sql`select r.status from millrace.event_receipts('orders', ${offsets[5]}::bigint) r`
   const found = await cheapestReadsOf(world.db, (db) => runQuery(db, find))
   const listed = await cheapestReadsOf(world.db, (db) => listAttempts(db, id))
-  expect(found.buffers).toBeLessThanOrEqual(each === 1 ? 25 : 80)
+  expect(found.buffers).toBeLessThanOrEqual(offsets.length <= 3_000 ? 25 : 80)
   expect(listed.entries).toBeLessThan(1_200)
   await store.stream('orders').trim(offsets.at(-1)!)
   const cleaned = await readsOf(world.db, scan)
