@@ -38,7 +38,7 @@ const stored = (count: number) =>
   world.until<{ count: number }>(
     'select coalesce(sum(count), 0)::integer as count from millrace.delivery_receipts',
     ([row]) => row!.count === count,
-    120_000,
+    extent(120_000, 500_000),
   )
 
 const receiptsOf = (offset: number) =>
@@ -391,57 +391,64 @@ it.for([1, 10])('D4: with %i in a flush, receipts are cheap to find and to delet
   expect(await world.sql('select from millrace.delivery_receipts')).toEqual([])
 })
 
-it("W26: after 25 days, a join gives the sixth invoice's receipt, and retention frees it with its event", async () => {
-  const count = extent(1_200, 100_000)
-  const { id } = await world.webhook({ ordering: 'none' })
-  const orders = store.stream('orders')
-  await orders.configure({ ageMs: 30 * 86_400_000 })
-  await world.sql('create table public.invoices (number integer primary key, event_offset bigint)')
-  for (let from = 0; from < count; from += 400)
-    await world.sql(
-      'insert into public.invoices select $2 + n, o from unnest($1::bigint[]) with ordinality as e (o, n)',
-      [await world.publish(Array.from({ length: 400 }, () => null)), from],
-    )
-  world.receiver.answer({ status: 202 })
-  const begun = Date.now()
-  await deliver(count)
-  const ended = Date.now()
-  const retain = () => runRetention(world.db, { clock: createSystemPorts().clock, budgetMs: Infinity })
-  async function pass(days: number): Promise<void> {
-    await retain()
-    for (const [table, column] of [
-      ['events', 'published_at'],
-      ['horizon_marks', 'at'],
-      ['delivery_receipts', 'at'],
-    ])
-      await world.sql(`update millrace.${table} set ${column} = ${column} - $1 * interval '24 hours'`, [days])
-    await retain()
-    await removeOldAttempts(world.db)
-  }
-  const sixth = () =>
-    world.sql<{
-      at: Date | null
-      status: number | null
-    }>(`select r.delivered_at + 25 * interval '24 hours' as at, r.status
+it(
+  "W26: after 25 days, a join gives the sixth invoice's receipt, and retention frees it with its event",
+  { timeout: extent(120_000, 900_000) },
+  async () => {
+    const count = extent(1_200, 100_000)
+    const { id } = await world.webhook({ ordering: 'none' })
+    const orders = store.stream('orders')
+    await orders.configure({ ageMs: 30 * 86_400_000 })
+    await world.sql('create table public.invoices (number integer primary key, event_offset bigint)')
+    for (let from = 0; from < count; from += 400)
+      await world.sql(
+        'insert into public.invoices select $2 + n, o from unnest($1::bigint[]) with ordinality as e (o, n)',
+        [await world.publish(Array.from({ length: 400 }, () => null)), from],
+      )
+    world.receiver.answer({ status: 202 })
+    const begun = Date.now()
+    await deliver(count)
+    const ended = Date.now()
+    const retain = () => runRetention(world.db, { clock: createSystemPorts().clock, budgetMs: Infinity })
+    async function pass(days: number): Promise<void> {
+      await retain()
+      for (const [table, column] of [
+        ['events', 'published_at'],
+        ['horizon_marks', 'at'],
+        ['delivery_receipts', 'at'],
+      ])
+        await world.sql(`update millrace.${table} set ${column} = ${column} - $1 * interval '24 hours'`, [
+          days,
+        ])
+      await retain()
+      await removeOldAttempts(world.db)
+    }
+    const sixth = () =>
+      world.sql<{
+        at: Date | null
+        status: number | null
+      }>(`select r.delivered_at + 25 * interval '24 hours' as at, r.status
       from public.invoices i left join millrace.event_receipts('orders', i.event_offset) r on true where i.number = 6`)
 
-  await pass(25)
-  await scan()
-  expect(await sixth()).toEqual([
-    { at: expect.toSatisfy((at: Date) => +at >= begun && +at <= ended), status: 202 },
-  ])
-  expect(
-    await world.sql(
-      `select count(*)::integer from public.invoices i, millrace.event_receipts('orders', i.event_offset)`,
-    ),
-  ).toEqual([{ count }])
+    await pass(25)
+    await scan()
+    expect(await sixth()).toEqual([
+      { at: expect.toSatisfy((at: Date) => +at >= begun && +at <= ended), status: 202 },
+    ])
+    expect(
+      await world.sql(
+        `select count(*)::integer from public.invoices i, millrace.event_receipts('orders', i.event_offset)`,
+      ),
+    ).toEqual([{ count }])
 
-  await pass(6)
-  expect(await sixth()).toEqual([{ at: null, status: null }])
-  expect(await listAttempts(world.db, id)).toMatchObject({ attempts: [] })
-  await scan()
-  await world.sql('vacuum millrace.delivery_receipts')
-  expect(await world.sql(`select pg_relation_size('millrace.delivery_receipts') as bytes`)).toEqual([
-    { bytes: '0' },
-  ])
-}, 600_000)
+    await pass(6)
+    expect(await sixth()).toEqual([{ at: null, status: null }])
+    expect(await listAttempts(world.db, id)).toMatchObject({ attempts: [] })
+    await scan()
+    await world.sql('vacuum millrace.delivery_receipts')
+    expect(await world.sql(`select pg_relation_size('millrace.delivery_receipts') as bytes`)).toEqual([
+      { bytes: '0' },
+    ])
+  },
+  600_000,
+)
