@@ -33,8 +33,6 @@ export interface RetriesOptions extends Omit<IntakeOptions, 'services' | 'progre
 const lateMs = 2
 /** While due retries are in memory, asking again sooner than this finds nothing new. */
 const pauseMs = 1_000
-/** With fewer requests left for a webhook, a drain lengthens that pause. */
-const fewRequests = 20
 const maxUnitsPerLoad = 256
 const trimmed = 'the event was trimmed from the stream before it could be delivered'
 
@@ -138,14 +136,13 @@ export class Retries {
 
   /**
    * After a load, only a flush says when the next retry is due. A slow retry causes none, so other keys' retries would wait
-   * for the lease's renewal (W4). A drain with few requests left loads less often, so that they last.
+   * for the lease's renewal (W4). A drain accepts that, because it may only make a limited number of requests.
    */
   get #nextLoadAt(): number {
     if (this.#dueAt !== Infinity || this.#usedWindow?.isEmpty !== false) return this.#dueAt
     const { services, order } = this.#options
-    if (order.troubledCount + this.unordered <= 1) return Infinity
-    const left = services.drain?.attemptsLeft() ?? Infinity
-    return this.#loadedAt + pauseMs * Math.max(1, fewRequests / left)
+    const hasOthers = order.troubledCount + this.unordered > 1
+    return hasOthers && services.drain === undefined ? this.#loadedAt + pauseMs : Infinity
   }
 
   get #window(): RetryWindow {
