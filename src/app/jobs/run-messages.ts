@@ -24,7 +24,7 @@ export async function messageOf(
   const { key, dedupeKey, tenant } = run
   const written =
     input === undefined
-      ? withSerializedData({ ...message, data: run.data ?? null })
+      ? withSerializedData(Object.assign(message, { data: run.data ?? null }))
       : await checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))
   const { data } = written
   // the write reports any other data

@@ -277,8 +277,9 @@ function encode<Given extends { data?: unknown }>(
   if (typeof message !== 'object' || message === null || Array.isArray(message))
     throw invalidInput(index === null ? 'message' : `[${index}]`, 'must be an object with data')
   const { data, ...rest } = message
-  if (data instanceof Serialized) return { ...rest, dataText: data.text }
-  return { ...rest, dataText: jsonTextOf(data, index === null ? 'data' : `[${index}].data`) }
+  const dataText =
+    data instanceof Serialized ? data.text : jsonTextOf(data, index === null ? 'data' : `[${index}].data`)
+  return Object.assign(rest, { dataText })
 }
 
 /**

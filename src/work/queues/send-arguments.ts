@@ -168,7 +168,8 @@ export function withJobDefaults<Run extends RunMessage>(
     run.backoff !== undefined && isObject(run.backoff)
       ? { ...job.backoff, ...run.backoff }
       : (run.backoff ?? job.backoff)
-  const message = { ...run, priority, maxAttempts, leaseMs, backoff }
+  // `run` is a copy already, and Node 20 is slow to add fields after a spread
+  const message = Object.assign(run, { priority, maxAttempts, leaseMs, backoff })
   if (tenant === undefined || tenant === null) return message
   assertTenant(tenant)
   return { ...message, headers: { ...run.headers, [tenantHeader]: tenant } }
