@@ -172,6 +172,11 @@ const consoleArrows = [
     regex: '/src/',
     message: 'the console may only import millrace/client, millrace/errors and millrace/webhooks',
   },
+  {
+    group: ['@tanstack/react-query', '@mantine/core'],
+    importNames: ['useMutation', 'Modal'],
+    message: 'use useAction and Dialog from parts, which have the guards',
+  },
   noNode,
 ]
 

@@ -2,7 +2,7 @@ import { keepPreviousData, MutationCache, QueryCache, QueryClient } from '@tanst
 import { createClient } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { basePath, baseUrl } from './base.ts'
-import { refreshQueries } from './parts/refresh-queries.ts'
+import { pageFetch } from './parts/page-fetch.ts'
 
 /** The server that this page came from; the session's cookie goes along by itself. */
 export const client = createClient({ url: baseUrl, fetch: fetchWithPath })
@@ -11,7 +11,7 @@ export const client = createClient({ url: baseUrl, fetch: fetchWithPath })
 function fetchWithPath(...[url, init]: Parameters<typeof fetch>): Promise<Response> {
   const headers = new Headers(init?.headers)
   headers.set('millrace-console-path', basePath || '/')
-  return fetch(url, { ...init, headers })
+  return pageFetch(url, { ...init, headers })
 }
 
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
@@ -62,9 +62,6 @@ export const queries = new QueryClient({
   queryCache: new QueryCache({
     onError: (error, query) => {
       if (query.queryKey[0] !== 'session') onError(error)
-      // the first one to notice tells the shell, which says so
-      if (query.queryKey[0] !== 'health' && hasCode(error, 'SERVER_UNREACHABLE'))
-        void queries.invalidateQueries({ queryKey: ['health'] })
     },
   }),
   mutationCache: new MutationCache({
@@ -73,7 +70,6 @@ export const queries = new QueryClient({
       const isAppLogin = queries.getQueryData<Grant>(['session'])?.appLogin
       if (mutation.meta?.ownErrors !== true && !isAppLogin) onError(error)
     },
-    onSuccess: (): void => refreshQueries(queries),
   }),
   defaultOptions: {
     queries: {
@@ -81,6 +77,8 @@ export const queries = new QueryClient({
       placeholderData: keepPreviousData,
       refetchInterval: 5_000,
       staleTime: 1_000,
+      // by default, they would pause without a word while the browser is offline
+      networkMode: 'always',
     },
   },
 })

@@ -73,7 +73,6 @@ export const theme = createTheme({
         centered: true,
         radius: 'lg',
         padding: 'lg',
-        closeButtonProps: { 'aria-label': 'Close' },
       },
     },
     Tooltip: { defaultProps: { openDelay: 300, withArrow: false, fz: 'xs' } },

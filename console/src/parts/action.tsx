@@ -1,10 +1,10 @@
 import { Button, type ButtonProps } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import type { Scope } from '../api.ts'
 import { useMay } from '../shell/grant.ts'
 import { Confirm, type Question } from './confirm.tsx'
 import { say, sayProblem } from './toast.ts'
+import { useAction } from './use-action.ts'
 
 interface ActionProps extends ButtonProps {
   children: ReactNode
@@ -20,7 +20,7 @@ interface ActionProps extends ButtonProps {
 export function Action({ children, run, done, scopes, ask, ...button }: ActionProps) {
   const may = useMay()
   const [asking, setAsking] = useState(false)
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending } = useAction({
     mutationFn: run,
     onSuccess: () => {
       setAsking(false)

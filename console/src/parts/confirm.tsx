@@ -1,5 +1,6 @@
-import { Button, Group, Modal } from '@mantine/core'
+import { Button, Group } from '@mantine/core'
 import type { ReactNode } from 'react'
+import { Dialog } from './dialog.tsx'
 
 /** What is asked before something that cannot be taken back, or costs something. */
 export interface Question {
@@ -22,11 +23,11 @@ export function Confirm(props: {
   const { ask, opened, isPending = false, isDisabled = false, onConfirm, close } = props
   const { danger = false } = ask
   return (
-    <Modal opened={opened} onClose={close} title={ask.title}>
+    <Dialog opened={opened} onClose={close} title={ask.title}>
       {ask.body}
       <Group justify="flex-end" gap="xs" mt="lg">
         {/* so that Enter alone deletes nothing */}
-        <Button variant="default" onClick={close} data-autofocus={danger || undefined}>
+        <Button variant="default" onClick={close} disabled={isPending} data-autofocus={danger || undefined}>
           Cancel
         </Button>
         <Button
@@ -39,6 +40,6 @@ export function Confirm(props: {
           {ask.confirm}
         </Button>
       </Group>
-    </Modal>
+    </Dialog>
   )
 }

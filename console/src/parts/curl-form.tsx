@@ -1,10 +1,10 @@
-import { useMutation } from '@tanstack/react-query'
 import { useEffect, useRef, useState, type ChangeEvent, type ReactNode } from 'react'
 import type { Client } from 'millrace/client'
 import { copyText } from './copy-text.ts'
 import { curlCommand, typedUrl } from './curl-command.ts'
 import css from './curl-form.module.css'
 import type { curlWords } from './curl-words.ts'
+import { useAction } from './use-action.ts'
 
 interface CurlFormProps {
   words: typeof curlWords
@@ -40,7 +40,7 @@ export function CurlDetails({ title, children }: { title: string; children: Reac
 export function CurlForm({ words, sign, children }: CurlFormProps): ReactNode {
   const [address, setAddress] = useState(lastAddress)
   const [isBad, setBad] = useState(false)
-  const { mutate, reset, data, isPending, error, submittedAt } = useMutation({
+  const { mutate, reset, data, isPending, error, submittedAt } = useAction({
     async mutationFn(url: URL) {
       const request = await sign()
       return { command: curlCommand(url, request), omitted: request.omittedHeaders }

@@ -23,7 +23,7 @@ export function DialogForm(props: DialogFormProps): ReactNode {
   const buttons = (
     <>
       {close && (
-        <Button variant="default" onClick={close}>
+        <Button variant="default" onClick={close} disabled={isPending}>
           Cancel
         </Button>
       )}

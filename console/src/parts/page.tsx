@@ -1,5 +1,7 @@
 import { Link, type LinkProps } from '@tanstack/react-router'
 import { useEffect, useRef, type ReactNode } from 'react'
+import { useIsDown } from './connection.ts'
+import { Notice } from './notice.tsx'
 import css from './page.module.css'
 
 let isFirst = true
@@ -40,6 +42,11 @@ export function Page(props: {
         </div>
         {actions !== undefined && <div className={css.actions}>{actions}</div>}
       </header>
+      {useIsDown() && (
+        <Notice title="The server is not responding" tone="warn">
+          <p>What you see may be out of date. This page keeps trying.</p>
+        </Notice>
+      )}
       {lead !== undefined && <p className={css.lead}>{lead}</p>}
       {children}
     </main>

@@ -7,6 +7,7 @@ import { isMillraceError } from 'millrace/errors'
 import { useContext, type ReactNode } from 'react'
 import { GrantContext, useOwnTenant } from '../shell/grant.ts'
 import css from './states.module.css'
+import { stillTrue } from './still-true.ts'
 
 /** Lines of different lengths, where a table or a text will be. */
 export function Loading({ rows = 6 }: { rows?: number }) {
@@ -86,6 +87,8 @@ export function sentence(text: string): string {
 
 /** Why a change has failed. If the app's own login refuses it, the server asks for an API key, which would mislead. */
 export function problemText(error: unknown): string {
+  if (isMillraceError(error) && error.code === 'SERVER_UNREACHABLE')
+    return 'The server did not answer, so this may not have been done. It is safe to try again.'
   return isMillraceError(error) && error.code === 'UNAUTHORIZED' && error.details.appLogin === true
     ? 'Nothing was changed: your login may not do this, or it has ended.'
     : sentence(error instanceof Error ? error.message : String(error))
@@ -98,7 +101,8 @@ export function Answer<Data>(props: {
   children: (data: Data) => ReactNode
 }) {
   const { query, rows, children } = props
-  if (query.data !== undefined) return children(query.data)
+  const data = stillTrue(query)
+  if (data !== undefined) return children(data)
   if (query.isError) return <Problem error={query.error} retry={() => void query.refetch()} />
   return <Loading rows={rows} />
 }

@@ -2,7 +2,7 @@ import { keepPreviousData, MutationCache, QueryCache, QueryClient } from '@tanst
 import { createClient, type Client } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { createContext, useContext } from 'react'
-import { refreshQueries } from '../parts/refresh-queries.ts'
+import { pageFetch } from '../parts/page-fetch.ts'
 
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
 
@@ -43,6 +43,7 @@ export function openClient(token: string): Client {
   return createClient({
     url: new URL(location.pathname.endsWith('/') ? '..' : '.', location.href).href,
     key: token,
+    fetch: pageFetch,
   })
 }
 
@@ -77,11 +78,7 @@ export const queries: QueryClient = new QueryClient({
       placeholderData: keepPreviousData,
       refetchInterval: () => whileValid(5_000),
       staleTime: 1_000,
+      networkMode: 'always',
     },
   },
 })
-
-/** Whatever was changed, what is on the page may show it. */
-export function refresh(): void {
-  refreshQueries(queries)
-}

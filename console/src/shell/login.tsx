@@ -1,12 +1,12 @@
 import '@mantine/core/styles/PasswordInput.layer.css'
 import { Button, PasswordInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { isMillraceError } from 'millrace/errors'
 import { useEffect } from 'react'
 import { client, hasCode, queries } from '../api.ts'
 import { isInApp, logoUrl } from '../base.ts'
 import { sentence } from '../parts/states.tsx'
 import css from './login.module.css'
+import { useAction } from '../parts/use-action.ts'
 
 /** Exchanges an API key for a session. The page that was asked for comes next. */
 export function Login({ staleLink, refusal }: { staleLink: boolean; refusal: unknown }) {
@@ -16,7 +16,7 @@ export function Login({ staleLink, refusal }: { staleLink: boolean; refusal: unk
     // what somebody else has seen here is not for everyone
     queries.removeQueries({ predicate: ({ queryKey }) => queryKey[0] !== 'session' })
   }, [])
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (key: string) => client.session.begin({ key }),
     onSuccess: (grant) => queries.setQueryData(['session'], grant),
     meta: { ownErrors: true },

@@ -1,5 +1,5 @@
 import { ActionIcon, useComputedColorScheme, useMantineColorScheme } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { Link, Outlet, useLocation, type LinkProps } from '@tanstack/react-router'
 import IconBolt from '@tabler/icons-react/icons/IconBolt'
 import IconBuilding from '@tabler/icons-react/icons/IconBuilding'
@@ -21,6 +21,7 @@ import { useContext, useState, type ReactNode } from 'react'
 import { client, queries, type Scope } from '../api.ts'
 import { logoUrl } from '../base.ts'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
+import { useIsDown } from '../parts/connection.ts'
 import { Hidden } from '../parts/hidden.tsx'
 import { Status, type Tone } from '../parts/status.tsx'
 import { GrantContext, useMay, useOwnTenant } from './grant.ts'
@@ -28,6 +29,7 @@ import { SearchBox } from './search-box.tsx'
 import { sayProblem } from '../parts/toast.ts'
 import css from './shell.module.css'
 import { useUnused } from './use-unused.ts'
+import { useAction } from '../parts/use-action.ts'
 
 /** The pages, and the scopes that each needs. */
 const places = [
@@ -129,10 +131,11 @@ function Health() {
     queryFn: ({ signal }) => client.health({ signal }),
     refetchInterval: 5_000,
   })
+  const isDown = useIsDown()
   // only a process reports a mode. There, a console may stay on a screen that nobody touches.
   const isPaused = usePauseWhenIdle(data !== undefined && data.mode === undefined)
   if (isPaused) return <Status tone="off">Paused while idle</Status>
-  if (isError) return <Status tone="bad">No connection</Status>
+  if (isError || isDown) return <Status tone="bad">No connection</Status>
   if (data === undefined) return <span />
   const [tone, words]: [Tone, string] =
     data.delivery !== undefined
@@ -158,7 +161,7 @@ function SchemeSwitch() {
 
 function LogOut() {
   const { appLogin } = useContext(GrantContext)
-  const { mutate } = useMutation({
+  const { mutate } = useAction({
     mutationFn: () => client.session.end(),
     onSuccess: () => queries.resetQueries({ queryKey: ['session'] }),
     onError: sayProblem,

@@ -1,5 +1,4 @@
-import { Button, Checkbox, Modal, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Checkbox, TextInput } from '@mantine/core'
 import { MillraceError } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
 import { client } from '../../api.ts'
@@ -7,6 +6,8 @@ import { DialogForm } from '../../parts/dialog-form.tsx'
 import { say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Cancels the unfinished runs of a job that have a key or a tenant. */
 export function CancelRuns({ job }: { job: string }): ReactNode {
@@ -18,15 +19,15 @@ export function CancelRuns({ job }: { job: string }): ReactNode {
       <Button variant="default" onClick={() => setOpen(true)}>
         Cancel runs
       </Button>
-      <Modal opened={isOpen} onClose={() => setOpen(false)} title="Cancel the runs of a key or a tenant">
+      <Dialog opened={isOpen} onClose={() => setOpen(false)} title="Cancel the runs of a key or a tenant">
         <CancelForm job={job} close={() => setOpen(false)} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
 
 function CancelForm({ job, close }: { job: string; close: () => void }): ReactNode {
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
       const [key, tenant] = [String(given.get('key')), String(given.get('tenant')).trim()]
       if (key === '' && tenant === '')

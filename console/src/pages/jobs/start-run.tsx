@@ -1,5 +1,4 @@
-import { Button, Checkbox, Modal, Textarea, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Checkbox, Textarea, TextInput } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import IconPlayerPlay from '@tabler/icons-react/icons/IconPlayerPlay'
 import { useState, type ReactNode } from 'react'
@@ -12,6 +11,8 @@ import { Notice } from '../../parts/notice.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
 import { unrounded } from '../../parts/unrounded.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 const descriptions = {
   schema: 'JSON for the job’s schema; empty means null',
@@ -30,9 +31,9 @@ export function StartRun({ job: { name, input } }: { job: JobDetails }): ReactNo
       <Button leftSection={<IconPlayerPlay size={15} />} onClick={() => setOpen(true)}>
         Start a run
       </Button>
-      <Modal opened={isOpen} onClose={close} title={`Start a run of ${name}`} size="lg">
+      <Dialog opened={isOpen} onClose={close} title={`Start a run of ${name}`} size="lg">
         <StartForm job={name} input={input} close={close} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
@@ -40,7 +41,7 @@ export function StartRun({ job: { name, input } }: { job: JobDetails }): ReactNo
 function StartForm(props: { job: string; input: keyof typeof descriptions; close: () => void }): ReactNode {
   const { job, input, close } = props
   const navigate = useNavigate()
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
       const { text, json } = formValues(given)
       const id = await client.job(job).start({

@@ -1,10 +1,11 @@
-import { Button, Modal } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import { client, type ApiKey } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { ScopesField, scopesIn, StreamsField, streamsIn } from './key-fields.tsx'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** A button that opens a dialog for a key's scopes and streams. */
 export function EditKey({ apiKey }: { apiKey: ApiKey }): ReactNode {
@@ -15,16 +16,16 @@ export function EditKey({ apiKey }: { apiKey: ApiKey }): ReactNode {
       <Button size="compact-xs" variant="default" onClick={() => setEditing(true)}>
         Edit
       </Button>
-      <Modal opened={editing} onClose={close} title={`Edit “${apiKey.name}”`} size="lg">
+      <Dialog opened={editing} onClose={close} title={`Edit “${apiKey.name}”`} size="lg">
         <EditForm apiKey={apiKey} close={close} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
 
 function EditForm({ apiKey, close }: { apiKey: ApiKey; close: () => void }): ReactNode {
   const { id, scopes, streams, streamPrefix, tenant } = apiKey
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn(given: FormData) {
       const [chosen, named] = [scopesIn(given), streamsIn(given)]
       const isSame = chosen.length === scopes.length && chosen.every((scope) => scopes.includes(scope))

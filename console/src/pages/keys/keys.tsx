@@ -1,5 +1,5 @@
-import { Button, Group, Modal, Stack, TextInput } from '@mantine/core'
-import { useInfiniteQuery, useMutation } from '@tanstack/react-query'
+import { Button, Group, Stack, TextInput } from '@mantine/core'
+import { useInfiniteQuery } from '@tanstack/react-query'
 import IconKey from '@tabler/icons-react/icons/IconKey'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
@@ -18,6 +18,8 @@ import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { EditKey } from './edit-key.tsx'
 import { ScopesField, scopesIn, StreamsField, streamsIn } from './key-fields.tsx'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Who may call the API. */
 export function KeysPage() {
@@ -51,9 +53,9 @@ export function KeysPage() {
         </Answer>
         <More query={keys} />
       </Panel>
-      <Modal opened={adding} onClose={() => setAdding(false)} title="Create an API key" size="lg">
+      <Dialog opened={adding} onClose={() => setAdding(false)} title="Create an API key" size="lg">
         <CreateKey close={() => setAdding(false)} />
-      </Modal>
+      </Dialog>
     </Page>
   )
 }
@@ -116,7 +118,7 @@ function CreateKey({ close }: { close: () => void }) {
   const ownTenant = useOwnTenant()
   const [tenant, setTenant] = useState('')
   const hasTenant = ownTenant !== null || tenant !== ''
-  const { mutate, isPending, error, data } = useMutation({
+  const { mutate, isPending, error, data } = useAction({
     mutationFn: (given: FormData) =>
       client.keys.create({
         name: String(given.get('name')).trim(),

@@ -1,4 +1,4 @@
-import { Checkbox, Modal } from '@mantine/core'
+import { Checkbox } from '@mantine/core'
 import { useInfiniteQuery } from '@tanstack/react-query'
 import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
 import { useState } from 'react'
@@ -14,6 +14,7 @@ import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import { useMay } from '../../shell/grant.ts'
 import css from './queue.module.css'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** So many go with one request. */
 const bulkSize = 100
@@ -128,7 +129,7 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
           ))}
         </tbody>
       </table>
-      <Modal
+      <Dialog
         opened={shown !== undefined}
         onClose={() => setShown(undefined)}
         title={`Message ${shown?.id ?? ''}`}
@@ -140,7 +141,7 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
             <Json text={shown.dataText} />
           </div>
         )}
-      </Modal>
+      </Dialog>
     </>
   )
 }

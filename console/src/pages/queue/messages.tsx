@@ -1,4 +1,4 @@
-import { Group, Modal, SegmentedControl } from '@mantine/core'
+import { Group, SegmentedControl } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi } from '@tanstack/react-router'
 import { useState } from 'react'
@@ -12,6 +12,7 @@ import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import css from './queue.module.css'
+import { Dialog } from '../../parts/dialog.tsx'
 
 const mostShown = 100
 const route = getRouteApi('/queues/$queue')
@@ -129,7 +130,7 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
           ))}
         </tbody>
       </table>
-      <Modal
+      <Dialog
         opened={shown !== undefined}
         onClose={() => setShown(undefined)}
         title={`Message ${shown?.id ?? ''}`}
@@ -168,7 +169,7 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
             )}
           </div>
         )}
-      </Modal>
+      </Dialog>
     </>
   )
 }

@@ -1,5 +1,4 @@
-import { Button, Modal, Textarea, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Textarea, TextInput } from '@mantine/core'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -8,6 +7,8 @@ import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Sends a message by hand. */
 export function SendButton({ queue }: { queue: string }) {
@@ -19,15 +20,15 @@ export function SendButton({ queue }: { queue: string }) {
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
         Send message
       </Button>
-      <Modal opened={open} onClose={() => setOpen(false)} title={`Send a message to ${queue}`} size="lg">
+      <Dialog opened={open} onClose={() => setOpen(false)} title={`Send a message to ${queue}`} size="lg">
         <SendForm queue={queue} close={() => setOpen(false)} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
 
 function SendForm({ queue, close }: { queue: string; close: () => void }) {
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) => {
       const text = (name: string): string => String(given.get(name) ?? '').trim()
       const seconds = text('seconds')

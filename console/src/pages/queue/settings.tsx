@@ -1,5 +1,4 @@
 import { Button, Checkbox, Stack, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, type QueueStats } from '../../api.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
@@ -9,6 +8,7 @@ import { Panel } from '../../parts/page.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
 
 const secondMs = 1_000
 type StartField = 'startLimit' | 'keyStartLimit'
@@ -26,7 +26,7 @@ const fields = [
 export function Settings({ stats }: { stats: QueueStats }) {
   const may = useMay()
   const { name, target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = stats
-  const { mutate, isPending, error, data } = useMutation({
+  const { mutate, isPending, error, data } = useAction({
     mutationFn: async (given: FormData) => client.queue(name).configure(changeOf(given)),
     onSuccess: () => say('Saved.'),
   })

@@ -1,5 +1,5 @@
-import { Button, Modal, type ButtonProps } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { Button, type ButtonProps } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
@@ -9,6 +9,8 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
 import { refuse } from './refusals.ts'
 import css from './retry.module.css'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 interface Point {
   run: Run
@@ -26,14 +28,14 @@ export function RetryFromStep(props: Point & ButtonProps): ReactNode {
       <Button className={css.button} onClick={() => setOpen(true)} {...button}>
         <span className={css.label}>{children}</span>
       </Button>
-      <Modal
+      <Dialog
         opened={isOpen}
         onClose={() => setOpen(false)}
         title={`Retry from “${fromStep}”?`}
         classNames={{ title: css.title }}
       >
         <RetryForm run={run} fromStep={fromStep} close={() => setOpen(false)} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
@@ -45,7 +47,7 @@ function RetryForm({ run: { job, id }, fromStep, close }: Point & { close: () =>
     // nobody must confirm the list of an earlier failure
     gcTime: 0,
   })
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     async mutationFn() {
       if (!(await client.job(job).retry(id, { fromStep }))) refuse('notFailed')
       say('The run continues.')

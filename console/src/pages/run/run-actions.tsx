@@ -1,5 +1,4 @@
-import { Autocomplete, Button, Checkbox, Modal, Textarea } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Autocomplete, Button, Checkbox, Textarea } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
@@ -12,6 +11,8 @@ import { useMay } from '../../shell/grant.ts'
 import { refuse } from './refusals.ts'
 import { RetryFromStep } from './retry-from-step.tsx'
 import { unrounded } from '../../parts/unrounded.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** What can be done with a run in its state. */
 export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
@@ -50,9 +51,9 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
         </Button>
       )}
       <CancelRun run={run} steps={steps} />
-      <Modal opened={isOpen} onClose={() => setOpen(false)} title="Send a signal">
+      <Dialog opened={isOpen} onClose={() => setOpen(false)} title="Send a signal">
         <SignalForm run={run} awaited={awaited} close={() => setOpen(false)} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
@@ -118,7 +119,7 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
 }
 
 function SignalForm({ run, awaited, close }: { run: Run; awaited: string[]; close: () => void }): ReactNode {
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
       const { text, json } = formValues(given)
       const value = unrounded(json('value'), 'value')

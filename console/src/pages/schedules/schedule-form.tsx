@@ -1,5 +1,5 @@
-import { Modal, SegmentedControl, Textarea, TextInput } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { SegmentedControl, Textarea, TextInput } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Schedule } from '../../api.ts'
 import { fullTime, localTimeZone } from '../../parts/format.ts'
@@ -9,6 +9,8 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { Answer } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Adds a schedule (the name `+`), or changes one. Undefined: neither. */
 export function ScheduleForm({ name, close }: { name: string | undefined; close: () => void }) {
@@ -20,13 +22,13 @@ export function ScheduleForm({ name, close }: { name: string | undefined; close:
     refetchInterval: false,
   })
   return (
-    <Modal opened={name !== undefined} onClose={close} title={isNew ? 'Add a schedule' : name} size="lg">
+    <Dialog opened={name !== undefined} onClose={close} title={isNew ? 'Add a schedule' : name} size="lg">
       {isNew ? (
         <Fields close={close} />
       ) : (
         <Answer query={schedule}>{(of) => <Fields key={of.name} of={of} close={close} />}</Answer>
       )}
-    </Modal>
+    </Dialog>
   )
 }
 
@@ -34,7 +36,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
   const may = useMay()
   const [by, setBy] = useState<string>(of?.everyMs == null ? 'cron' : 'every')
   const [kind, setKind] = useState<string>(of?.target.kind ?? 'queue')
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) => {
       const text = (name: string): string => String(given.get(name) ?? '').trim()
       return client.schedules.put(of?.name ?? text('name'), {

@@ -1,5 +1,4 @@
-import { Modal, Select, TextInput, type TextInputProps } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, hasCode } from '../../api.ts'
@@ -8,6 +7,8 @@ import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
 import { providerLabels, type Source } from './providers.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 const choices = Object.entries(providerLabels).map(([value, label]) => ({ value, label }))
 
@@ -21,15 +22,15 @@ export function SourceForm({
 }): ReactNode {
   const of = editing === 'new' ? null : editing
   return (
-    <Modal opened={editing !== null} onClose={close} title={of?.name ?? 'Add a source'} size="lg">
+    <Dialog opened={editing !== null} onClose={close} title={of?.name ?? 'Add a source'} size="lg">
       <Fields key={of?.name} of={of} close={close} />
-    </Modal>
+    </Dialog>
   )
 }
 
 function Fields({ of, close }: { of: Source | null; close: () => void }): ReactNode {
   const [provider, setProvider] = useState<string | null>(of?.provider ?? 'stripe')
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) => save(of, given),
     onSuccess: close,
   })

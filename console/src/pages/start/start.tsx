@@ -1,5 +1,5 @@
 import { Button } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import IconCheck from '@tabler/icons-react/icons/IconCheck'
 import { useState, type ReactNode } from 'react'
@@ -12,6 +12,7 @@ import { useOwnTenant, useMay } from '../../shell/grant.ts'
 import { Arrivals } from './arrivals.tsx'
 import { useArrivals, type Arrival } from './use-arrivals.ts'
 import css from './start.module.css'
+import { useAction } from '../../parts/use-action.ts'
 
 const stream = 'orders'
 const event = { type: 'order.created', key: 'order-1', data: { total: 42, currency: 'EUR' } }
@@ -92,7 +93,7 @@ function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (sec
   const may = useMay()
   const url = `${baseUrl}/receiver`
   const allTenants = useOwnTenant() === null
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending } = useAction({
     mutationFn: () => client.webhooks.create({ stream, url, allTenants }),
     onSuccess: ({ secret }) => onSecret(secret),
     onError: sayProblem,
@@ -127,7 +128,7 @@ function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (sec
 
 function PublishEvent({ done, ready }: { done: boolean; ready: boolean }) {
   const may = useMay()
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending } = useAction({
     mutationFn: () => client.stream(stream).publish(event),
     onError: sayProblem,
   })

@@ -1,7 +1,6 @@
 // What the readers' tab shows of a consumer that an app runs.
 import '@mantine/core/styles/Progress.layer.css'
 import { Button, Checkbox, Group, Progress, Stack } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { isMillraceError } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
@@ -15,6 +14,7 @@ import { say, sayProblem } from '../../parts/toast.ts'
 import { When } from '../../parts/when.tsx'
 import { useMay } from '../../shell/grant.ts'
 import css from './readers.module.css'
+import { useAction } from '../../parts/use-action.ts'
 
 type Managed = NonNullable<StreamInfo['consumers'][number]['managed']>
 type Named = Record<'stream' | 'name', string>
@@ -133,7 +133,7 @@ export function RebuildConsumer({ stream, name, events }: Named & { events: numb
   const [asking, setAsking] = useState(false)
   const [isTrimmed, setTrimmed] = useState(false)
   const [force, setForce] = useState(false)
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending } = useAction({
     mutationFn: () => client.stream(stream).consumer(name).rebuild({ force }),
     onSuccess() {
       setAsking(false)

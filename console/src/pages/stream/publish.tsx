@@ -1,5 +1,4 @@
-import { Button, Modal, Textarea, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Textarea, TextInput } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
@@ -10,6 +9,8 @@ import { count } from '../../parts/format.ts'
 import { say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 interface Place {
   stream?: string | undefined
@@ -26,16 +27,16 @@ export function PublishButton(place: Place) {
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
         Publish event
       </Button>
-      <Modal opened={open} onClose={() => setOpen(false)} title="Publish an event" size="lg">
+      <Dialog opened={open} onClose={() => setOpen(false)} title="Publish an event" size="lg">
         <PublishForm {...place} close={() => setOpen(false)} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
 
 function PublishForm({ stream, tenant, close }: Place & { close: () => void }) {
   const navigate = useNavigate()
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => {
       const text = (name: string): string => String(given.get(name) ?? '').trim()
       const to = stream ?? text('stream')

@@ -1,5 +1,5 @@
 import { Button, NativeSelect, Switch, TextInput } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import { client, queries, type StreamInfo } from '../../api.ts'
 import form from '../../parts/form.module.css'
@@ -10,6 +10,7 @@ import { Panel } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
 import { say, sayProblem } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
 
 /** What a stream forgets, and whether AI agents may follow it. */
 export function Settings({ stream }: { stream: string }) {
@@ -49,7 +50,7 @@ function RebuildWarning({ consumers }: Pick<StreamInfo, 'consumers'>): ReactNode
 
 function AgentSwitch({ stream, open }: { stream: string; open: boolean }) {
   const may = useMay()
-  const { mutate, isPending, variables } = useMutation({
+  const { mutate, isPending, variables } = useAction({
     mutationFn: (next: boolean) => client.stream(stream).openToAgents(next),
     async onSuccess(_, next) {
       // until the page knows, the switch shows what was chosen
@@ -73,7 +74,7 @@ function AgentSwitch({ stream, open }: { stream: string; open: boolean }) {
 
 function RetentionForm({ stream, retention }: { stream: string; retention: StreamInfo['retention'] }) {
   const may = useMay()
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending } = useAction({
     async mutationFn(given: FormData) {
       const { duration, number } = formValues(given)
       const keepUnread = JSON.parse(given.get('keepUnread') as string) as boolean | null

@@ -1,5 +1,4 @@
-import { Button, Checkbox, Modal, Select, Stack, Textarea, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Checkbox, Select, Stack, Textarea, TextInput } from '@mantine/core'
 import { client, type EventType } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
@@ -8,26 +7,28 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 import { RecentCheck } from './recent-check.tsx'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Describes a type of events, or changes what was said of one. Undefined: neither. */
 export function TypeForm(props: { stream: string; of: EventType | 'new' | undefined; close: () => void }) {
   const { stream, of, close } = props
   return (
-    <Modal
+    <Dialog
       opened={of !== undefined}
       onClose={close}
       title={of === 'new' ? 'Describe an event type' : of?.type}
       size="lg"
     >
       {of !== undefined && <Fields stream={stream} of={of === 'new' ? undefined : of} close={close} />}
-    </Modal>
+    </Dialog>
   )
 }
 
 function Fields(props: { stream: string; of: EventType | undefined; close: () => void }) {
   const { stream, of, close } = props
   const may = useMay()
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => {
       const { text, json } = formValues(given)
       await client.eventTypes.set(stream, of?.type ?? text('type'), {

@@ -1,5 +1,4 @@
-import { Button, Modal, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, TextInput } from '@mantine/core'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -7,12 +6,14 @@ import { DialogForm } from '../../parts/dialog-form.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Puts a customer on the list. */
 export function AddTenant() {
   const may = useMay()
   const [open, setOpen] = useState(false)
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) => {
       const text = (name: string): string => String(given.get(name)).trim()
       return client.tenants.put(text('tenant'), { description: text('description') || null })
@@ -29,7 +30,7 @@ export function AddTenant() {
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
         Add tenant
       </Button>
-      <Modal opened={open} onClose={() => setOpen(false)} title="Add a tenant">
+      <Dialog opened={open} onClose={() => setOpen(false)} title="Add a tenant">
         <DialogForm label="Add" submit={mutate} isPending={isPending} problem={problems.rest}>
           <TextInput
             name="tenant"
@@ -42,7 +43,7 @@ export function AddTenant() {
           />
           <TextInput name="description" label="Description" error={problems.at('description')} />
         </DialogForm>
-      </Modal>
+      </Dialog>
     </>
   )
 }

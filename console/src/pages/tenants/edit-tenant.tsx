@@ -1,16 +1,17 @@
-import { Button, Modal, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, TextInput } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import { client, type Tenant } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import { say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Changes a customer's description and limit. `tenant` is null if it isn't registered yet. */
 export function EditTenant({ name, tenant }: { name: string; tenant: Tenant | null }): ReactNode {
   const [open, setOpen] = useState(false)
-  const { mutate, isPending, error, reset } = useMutation({
+  const { mutate, isPending, error, reset } = useAction({
     async mutationFn(given: FormData) {
       const { text, number } = formValues(given)
       await client.tenants.put(name, {
@@ -29,7 +30,7 @@ export function EditTenant({ name, tenant }: { name: string; tenant: Tenant | nu
       <Button variant="default" onClick={() => setOpen(true)}>
         Edit
       </Button>
-      <Modal opened={open} onClose={() => setOpen(false)} onExitTransitionEnd={reset} title={`Edit ${name}`}>
+      <Dialog opened={open} onClose={() => setOpen(false)} onExitTransitionEnd={reset} title={`Edit ${name}`}>
         <DialogForm label="Save" submit={mutate} isPending={isPending} problem={problems.rest}>
           <TextInput
             name="description"
@@ -47,7 +48,7 @@ export function EditTenant({ name, tenant }: { name: string; tenant: Tenant | nu
             error={problems.at('maxWebhooks')}
           />
         </DialogForm>
-      </Modal>
+      </Dialog>
     </>
   )
 }

@@ -1,5 +1,4 @@
-import { Button, Modal, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, TextInput } from '@mantine/core'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -7,12 +6,14 @@ import { DialogForm } from '../../parts/dialog-form.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Lets a queue have the messages of a topic; either begins with it. */
 export function BindQueue() {
   const may = useMay()
   const [open, setOpen] = useState(false)
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => {
       const [topic, queue] = ['topic', 'queue'].map((name) => String(given.get(name)).trim()) as [
         string,
@@ -33,7 +34,7 @@ export function BindQueue() {
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
         Bind a queue
       </Button>
-      <Modal opened={open} onClose={() => setOpen(false)} title="Bind a queue to a topic">
+      <Dialog opened={open} onClose={() => setOpen(false)} title="Bind a queue to a topic">
         <DialogForm label="Bind" submit={mutate} isPending={isPending} problem={problems.rest}>
           <TextInput
             name="topic"
@@ -45,7 +46,7 @@ export function BindQueue() {
           />
           <TextInput name="queue" label="Queue" placeholder="emails" required error={problems.at('queue')} />
         </DialogForm>
-      </Modal>
+      </Dialog>
     </>
   )
 }

@@ -1,5 +1,5 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
-import { Modal, Stack } from '@mantine/core'
+import { Stack } from '@mantine/core'
 import IconArrowsSplit2 from '@tabler/icons-react/icons/IconArrowsSplit2'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -12,6 +12,7 @@ import table from '../../parts/table.module.css'
 import { QueueViews } from '../queues/queue-views.tsx'
 import { BindQueue } from './bind-queue.tsx'
 import css from './topics.module.css'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Which queues get a copy of what is published to a topic. */
 export function TopicsPage() {
@@ -39,9 +40,9 @@ export function TopicsPage() {
         </Answer>
         <More query={topics} />
       </Panel>
-      <Modal opened={shown !== undefined} onClose={() => show(undefined)} title={shown}>
+      <Dialog opened={shown !== undefined} onClose={() => show(undefined)} title={shown}>
         {shown !== undefined && <Queues topic={shown} />}
-      </Modal>
+      </Dialog>
     </Page>
   )
 }

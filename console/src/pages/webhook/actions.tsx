@@ -1,6 +1,5 @@
 import '@mantine/core/styles/Menu.layer.css'
-import { Button, Checkbox, Group, Menu, Modal, Stack } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Checkbox, Group, Menu, Stack } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import IconChevronDown from '@tabler/icons-react/icons/IconChevronDown'
 import { useState } from 'react'
@@ -16,6 +15,8 @@ import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Replay } from './replay.tsx'
 import { TestButton } from './test-button.tsx'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Everything that can be done with a webhook. */
 export function WebhookActions({ webhook }: { webhook: Webhook }) {
@@ -62,22 +63,22 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
           </Menu.Item>
         </Menu.Dropdown>
       </Menu>
-      <Modal opened={open === 'replay'} onClose={close} title="Send events again, or skip them">
+      <Dialog opened={open === 'replay'} onClose={close} title="Send events again, or skip them">
         <Replay webhook={webhook} close={close} />
-      </Modal>
-      <Modal opened={open === 'secret'} onClose={close} title="Rotate secret">
+      </Dialog>
+      <Dialog opened={open === 'secret'} onClose={close} title="Rotate secret">
         <Rotation id={id} isOwn={hasOwnFormat(webhook)} />
-      </Modal>
-      <Modal opened={open === 'delete'} onClose={close} title="Delete this webhook?">
+      </Dialog>
+      <Dialog opened={open === 'delete'} onClose={close} title="Delete this webhook?">
         <Remove id={id} close={close} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
 
 function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
   const [endsOld, setEndsOld] = useState(false)
-  const { mutate, isPending, data, error } = useMutation({
+  const { mutate, isPending, data, error } = useAction({
     mutationFn: () => client.webhooks.rotateSecret(id, endsOld ? { overlapMs: 0 } : {}),
   })
   if (data !== undefined) {
@@ -128,7 +129,7 @@ function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
 
 function Remove({ id, close }: { id: string; close: () => void }) {
   const navigate = useNavigate()
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: () => client.webhooks.delete(id),
     onSuccess() {
       say('Deleted.')

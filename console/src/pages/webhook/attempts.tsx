@@ -1,4 +1,4 @@
-import { Modal, SegmentedControl, VisuallyHidden } from '@mantine/core'
+import { SegmentedControl, VisuallyHidden } from '@mantine/core'
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import IconHistory from '@tabler/icons-react/icons/IconHistory'
@@ -12,6 +12,7 @@ import { Status } from '../../parts/status.tsx'
 import table from '../../parts/table.module.css'
 import { AttemptDetails, outcomes } from './attempt-details.tsx'
 import css from './webhook.module.css'
+import { Dialog } from '../../parts/dialog.tsx'
 
 const route = getRouteApi('/webhooks/$id/attempts')
 const known = ['delivered', 'retry', 'dead', 'disabled'] as const
@@ -113,7 +114,7 @@ function List({ id, attempts }: { id: string; attempts: Attempt[] }) {
           })}
         </tbody>
       </table>
-      <Modal
+      <Dialog
         opened={shown !== undefined}
         onClose={() => setShown(undefined)}
         title={`Event ${shown?.offset ?? ''}`}
@@ -129,7 +130,7 @@ function List({ id, attempts }: { id: string; attempts: Attempt[] }) {
             </p>
           </div>
         )}
-      </Modal>
+      </Dialog>
     </>
   )
 }

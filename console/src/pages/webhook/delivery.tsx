@@ -1,4 +1,3 @@
-import { Modal } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Link, useSearch } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
@@ -22,6 +21,7 @@ import { AttemptDetails } from './attempt-details.tsx'
 import { CopyAsCurl } from './copy-as-curl.tsx'
 import { Receipts } from './receipts.tsx'
 import css from './webhook.module.css'
+import { Dialog } from '../../parts/dialog.tsx'
 
 interface DeliveryProps {
   webhook: Webhook
@@ -45,9 +45,9 @@ const sendWords = { delivered: 'Send again', retrying: 'Retry now', dead: 'Retry
 /** What became of one event: each attempt with its answer, and the data that was sent. */
 export function DeliveryDialog({ webhook, offset, close }: DeliveryProps) {
   return (
-    <Modal opened={offset !== undefined} onClose={close} title={`Event ${offset ?? ''}`} size="xl">
+    <Dialog opened={offset !== undefined} onClose={close} title={`Event ${offset ?? ''}`} size="xl">
       {offset !== undefined && <Details webhook={webhook} offset={offset} />}
-    </Modal>
+    </Dialog>
   )
 }
 

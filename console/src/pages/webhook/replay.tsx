@@ -1,6 +1,6 @@
 import { Checkbox, SegmentedControl, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
@@ -9,6 +9,7 @@ import { localSpan } from '../../parts/local-span.ts'
 import { problemText } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
+import { useAction } from '../../parts/use-action.ts'
 
 type Target = { offset: number } | { time: Date }
 
@@ -21,7 +22,7 @@ export function Replay({ webhook, close }: { webhook: Webhook; close: () => void
   const [skipRetries, setSkipRetries] = useState(false)
   const target = targetOf(by, place)
   const estimate = useEstimate(id, by === 'now' ? undefined : target)
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     async mutationFn(chosen: Target) {
       const offset = await client.webhooks.seek(id, { ...chosen, skipRetries })
       const earlier = skipRetries

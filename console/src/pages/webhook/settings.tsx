@@ -1,5 +1,4 @@
 import { Button } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
@@ -10,6 +9,7 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 import { changeOf, WebhookFields, webhookFields } from '../webhooks/webhook-fields.tsx'
+import { useAction } from '../../parts/use-action.ts'
 
 const orders = {
   key: 'Events with the same key arrive in order.',
@@ -24,7 +24,7 @@ export function Settings({ webhook }: { webhook: Webhook }) {
   // what the fields began with: the webhook may have been changed elsewhere since
   const [shown, setShown] = useState(webhook)
   const [round, setRound] = useState(0)
-  const { mutate, isPending, error } = useMutation({
+  const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => client.webhooks.update(id, differences(changeOf(given), shown)),
     onSuccess(next, given) {
       const typed = changeOf(given)

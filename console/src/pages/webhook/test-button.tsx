@@ -1,5 +1,5 @@
-import { Button, Group, Modal, NativeSelect, Stack } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { Button, Group, NativeSelect, Stack } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { span } from '../../parts/format.ts'
@@ -11,6 +11,8 @@ import { typesOf } from '../../parts/types-of.ts'
 import { useMay } from '../../shell/grant.ts'
 import { SendButtons } from './send-buttons.tsx'
 import css from './webhook.module.css'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 const plainType = 'millrace.test'
 
@@ -27,7 +29,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
   const [isAsking, setAsking] = useState(false)
   const [type, setType] = useState(plainType)
   const chosen = types.find((one) => one.type === type && type !== plainType)
-  const { mutate, isPending, data, error, reset } = useMutation({
+  const { mutate, isPending, data, error, reset } = useAction({
     mutationFn: () => client.webhooks.test(id, type === plainType ? {} : { type }),
   })
   const close = (): void => {
@@ -45,7 +47,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
       >
         Send a test event
       </Button>
-      <Modal
+      <Dialog
         opened={isAsking || data !== undefined || error !== null}
         onClose={close}
         title="Test event"
@@ -76,7 +78,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
             </Group>
           )}
         </Stack>
-      </Modal>
+      </Dialog>
     </>
   )
 }

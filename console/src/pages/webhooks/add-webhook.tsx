@@ -1,5 +1,4 @@
-import { Button, Checkbox, Group, Modal, Select, Stack, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Button, Checkbox, Group, Select, Stack, TextInput } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
@@ -11,6 +10,8 @@ import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { FormatField } from './format-field.tsx'
 import { changeOf, OrderingField, WebhookFields, webhookFields } from './webhook-fields.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Adds a webhook, and then shows its secret, this once. */
 export function AddWebhook(props: {
@@ -23,7 +24,7 @@ export function AddWebhook(props: {
   const navigate = useNavigate()
   const isBound = useOwnTenant() !== null
   const [typed, setTyped] = useState('')
-  const { mutate, isPending, error, data, reset } = useMutation({
+  const { mutate, isPending, error, data, reset } = useAction({
     mutationFn: async (given: FormData) =>
       client.webhooks.create({
         ...changeOf(given),
@@ -43,7 +44,7 @@ export function AddWebhook(props: {
   }
   if (data !== undefined) {
     return (
-      <Modal opened={opened} onClose={leave} title="The webhook is ready" size="lg">
+      <Dialog opened={opened} onClose={leave} title="The webhook is ready" size="lg">
         <Stack gap="md">
           {isChat(data) ? (
             <p>Its URL is a secret, and is not shown again.</p>
@@ -54,11 +55,11 @@ export function AddWebhook(props: {
             <Button onClick={leave}>Go to the webhook</Button>
           </Group>
         </Stack>
-      </Modal>
+      </Dialog>
     )
   }
   return (
-    <Modal opened={opened} onClose={leave} title="Add a webhook" size="lg">
+    <Dialog opened={opened} onClose={leave} title="Add a webhook" size="lg">
       <form
         onSubmit={(event) => {
           event.preventDefault()
@@ -139,6 +140,6 @@ export function AddWebhook(props: {
           </div>
         </Stack>
       </form>
-    </Modal>
+    </Dialog>
   )
 }

@@ -1,7 +1,6 @@
 import '@mantine/core/styles/Pill.layer.css'
 import '@mantine/core/styles/PillsInput.layer.css'
-import { Autocomplete, Button, Group, Modal, Stack, TagsInput, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { Autocomplete, Button, Group, Stack, TagsInput, TextInput } from '@mantine/core'
 import IconExternalLink from '@tabler/icons-react/icons/IconExternalLink'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -10,6 +9,8 @@ import form from '../../parts/form.module.css'
 import { problemText } from '../../parts/states.tsx'
 import { useStreamNames } from '../../parts/use-stream-names.ts'
 import { useOwnTenant } from '../../shell/grant.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { Dialog } from '../../parts/dialog.tsx'
 
 /** Makes a link to what a customer sees of its webhooks, to open or to send. */
 export function OpenPortal({ tenant, stream }: { tenant: string; stream: string | undefined }) {
@@ -19,9 +20,9 @@ export function OpenPortal({ tenant, stream }: { tenant: string; stream: string 
       <Button variant="default" onClick={() => setOpen(true)}>
         Open portal
       </Button>
-      <Modal opened={isOpen} onClose={() => setOpen(false)} title={`The portal of ${tenant}`}>
+      <Dialog opened={isOpen} onClose={() => setOpen(false)} title={`The portal of ${tenant}`}>
         <Link tenant={tenant} stream={stream} />
-      </Modal>
+      </Dialog>
     </>
   )
 }
@@ -33,7 +34,7 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
   const [user, setUser] = useState('')
   const [types, setTypes] = useState<string[]>([])
   const isBound = useOwnTenant() !== null
-  const { mutate, isPending, data, error, reset } = useMutation({
+  const { mutate, isPending, data, error, reset } = useAction({
     mutationFn: (stream: string) =>
       client.createPortalLink({
         tenant,

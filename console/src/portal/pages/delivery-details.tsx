@@ -1,4 +1,4 @@
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
@@ -6,7 +6,7 @@ import { mayPassDead } from '../../parts/recovery.ts'
 import { ExactBody, SentRequest } from '../../parts/sent-request.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
-import { refresh, useAccess, type Attempt, type Delivery, type Endpoint } from '../api.ts'
+import { useAccess, type Attempt, type Delivery, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
 import { NextAttempt } from '../parts/next-attempt.tsx'
@@ -20,6 +20,7 @@ import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
 import { Receipts } from './receipts.tsx'
 import { WaitsFor } from './waits-for.tsx'
+import { useAction } from '../../parts/use-action.ts'
 
 const tones: Record<Attempt['outcome'], Tone> = {
   delivered: 'good',
@@ -62,7 +63,7 @@ export function DeliveryDetails(props: {
   const details = useDelivery(id, offset)
   const { data } = details
   const [notice, tell] = useState<NoticeProps>()
-  const action = useMutation({
+  const action = useAction({
     mutationFn: (call: 'retry' | 'giveUp') =>
       call === 'retry'
         ? client.webhooks.retry(id, offset, { early: true })
@@ -70,7 +71,6 @@ export function DeliveryDetails(props: {
     onMutate: onAction,
     onSuccess(_, call) {
       tell({ title: call === 'retry' ? t.recovery.queued('1') : words.givenUp })
-      refresh()
     },
     onError: tellProblem(t, tell),
   })

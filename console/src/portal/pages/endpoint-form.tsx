@@ -1,8 +1,7 @@
-import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { credentialsIn, hasCredentials, type Credentials } from '../../parts/credentials-form.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { Checkbox, TextField } from '../parts/fields.tsx'
@@ -14,6 +13,7 @@ import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
 import { FormatField, useFormatOf } from './format-field.tsx'
 import { TypesField } from './types-field.tsx'
+import { useAction } from '../../parts/use-action.ts'
 
 /** What a customer chooses of an endpoint. */
 export type EndpointInput = Pick<Endpoint, 'url' | 'description'> &
@@ -135,13 +135,12 @@ export function EndpointForm(props: {
 /** Saves what a function reads from the form. `round` changes when the fields have to forget credentials. */
 function useSave(of: Endpoint | undefined, save: (input: EndpointInput) => Promise<Endpoint | void>) {
   const [{ saved, round }, setSaved] = useState<{ saved?: Endpoint; round: number }>({ round: 0 })
-  const mutation = useMutation({
+  const mutation = useAction({
     async mutationFn(read: () => EndpointInput) {
       const input = read()
       const endpoint = await save(input)
       if (endpoint && hasCredentials(input)) setSaved({ saved: endpoint, round: round + 1 })
     },
-    onSuccess: refresh,
   })
   return { ...mutation, shown: saved ?? of, round }
 }

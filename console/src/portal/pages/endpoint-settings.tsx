@@ -1,7 +1,6 @@
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { hasOwnFormat, isChat, shownUrl } from '../../parts/webhook-formats.ts'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Outcome, type NoticeProps } from '../parts/notice.tsx'
@@ -15,6 +14,7 @@ import { EndpointForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
 import { SecretPanel } from './secret-panel.tsx'
+import { useAction } from '../../parts/use-action.ts'
 
 /** Changes an endpoint, its secret and whether it is there at all. */
 export function EndpointSettings({ id }: { id: string }) {
@@ -38,18 +38,16 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
   const [notice, tell] = useState<NoticeProps>()
   const [sent, tellSent] = useState<NoticeProps>()
   const [isDeleting, setDeleting] = useState(false)
-  const pause = useMutation({
+  const pause = useAction({
     mutationFn: () => client.webhooks.pause(id),
     onSuccess() {
-      refresh()
       goTo('endpoints', id)
     },
     onError: tellProblem(t, tell),
   })
-  const remove = useMutation({
+  const remove = useAction({
     mutationFn: () => client.webhooks.delete(id),
     onSuccess() {
-      refresh()
       goTo()
     },
   })
@@ -93,8 +91,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           title={t.ask(t.delete)}
           confirm={t.delete}
           danger
-          isBusy={remove.isPending}
-          onSubmit={() => remove.mutateAsync()}
+          action={remove}
           onClose={() => setDeleting(false)}
         >
           <p>{words.deleteHelp}</p>
@@ -110,9 +107,8 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
   const words = useEndpointTexts()
   const { client } = useAccess()
   const [isAsking, setAsking] = useState(false)
-  const rotate = useMutation({
+  const rotate = useAction({
     mutationFn: () => client.webhooks.rotateSecret(endpoint.id),
-    onSuccess: refresh,
   })
   const [title, action, overlap] =
     endpoint.signature === 'v1'
@@ -137,13 +133,7 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
         isNew={rotate.isSuccess && !isAsking}
       />
       {isAsking && (
-        <Dialog
-          title={t.ask(action)}
-          confirm={action}
-          isBusy={rotate.isPending}
-          onSubmit={() => rotate.mutateAsync()}
-          onClose={() => setAsking(false)}
-        >
+        <Dialog title={t.ask(action)} confirm={action} action={rotate} onClose={() => setAsking(false)}>
           <p>
             {help} {words.switchInTime}
           </p>

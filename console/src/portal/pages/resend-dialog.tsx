@@ -1,8 +1,8 @@
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import { useState, type ReactNode } from 'react'
 import { localSpan } from '../../parts/local-span.ts'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
@@ -11,6 +11,7 @@ import { Problem } from '../parts/states.tsx'
 import type { Texts } from '../texts/en.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
+import { useAction } from '../../parts/use-action.ts'
 
 type Estimate = Awaited<ReturnType<typeof estimate>>
 
@@ -35,16 +36,15 @@ export function ResendDialog(props: {
     refetchInterval: false,
     gcTime: 0,
   })
-  const { mutateAsync, isPending } = useMutation({
+  const action = useAction({
     mutationFn: () => resend(client, id, since!),
-    onSuccess: refresh,
   })
   return (
     <Dialog
       title={t.resend}
       confirm={t.sendAgain}
-      isBusy={isPending || cost.isLoading}
-      onSubmit={() => mutateAsync()}
+      action={action}
+      isLoading={cost.isLoading}
       onDone={(sent) =>
         tell({ title: isEmpty(sent) ? t.recovery.none : t.recovery.queued(amountOf(t, endpoint, sent)) })
       }

@@ -1,11 +1,12 @@
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Notice, type NoticeProps } from '../parts/notice.tsx'
 import { tellProblem } from '../parts/states.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
+import { useAction } from '../../parts/use-action.ts'
 
 /** How far a running resend has come, and the button that stops it. */
 export function ResendProgress(props: {
@@ -25,11 +26,10 @@ export function ResendProgress(props: {
     enabled: resend.leftCapped,
   })
   const { left, leftCapped, total, totalCapped } = (resend.leftCapped && data?.resend) || resend
-  const stop = useMutation({
+  const stop = useAction({
     mutationFn: () => client.webhooks.stopResend(id),
     onSuccess: () => tell({ title: words.stopped }),
     onError: tellProblem(t, tell),
-    onSettled: refresh,
   })
   const amount = (count: number, isCapped: boolean): string =>
     `${count.toLocaleString(t.language)}${isCapped ? '+' : ''}`

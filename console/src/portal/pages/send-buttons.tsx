@@ -1,14 +1,14 @@
-import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { recover, undeliveredCount } from '../../parts/recovery.ts'
 import { useWaiting } from '../../parts/use-waiting.ts'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { tellProblem } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './endpoint.module.css'
+import { useAction } from '../../parts/use-action.ts'
 
 /** Lets an endpoint go on: with all that is undelivered or, if it stands still, without the waiting events. */
 export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
@@ -19,18 +19,16 @@ export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticePr
   const waiting = useWaiting(client, endpoint, t.language)
   const [isAsking, setAsking] = useState(false)
   const say = (title: string): void => tell({ title })
-  const send = useMutation({
+  const send = useAction({
     mutationFn: () =>
       state === 'paused'
         ? client.webhooks.resume(id).then(() => t.resumed)
         : recover(client, endpoint, t, (title) => tell({ tone: 'warn', title })),
     onSuccess: say,
     onError: tellProblem(t, tell),
-    onSettled: refresh,
   })
-  const skip = useMutation({
+  const skip = useAction({
     mutationFn: () => client.webhooks.resume(id, { skipWaiting: true }),
-    onSuccess: refresh,
   })
   const amount = undeliveredCount(endpoint, t.language)
   return (
@@ -43,8 +41,7 @@ export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticePr
         <Dialog
           title={t.ask(t.skipWaiting)}
           confirm={t.skipAndResume}
-          isBusy={skip.isPending}
-          onSubmit={() => skip.mutateAsync()}
+          action={skip}
           onDone={() => say(t.resumedWithNew)}
           onClose={() => setAsking(false)}
         >

@@ -1,4 +1,3 @@
-import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
 import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
@@ -15,6 +14,7 @@ import type { Texts } from '../texts/en.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { useEventTypes } from './types-field.tsx'
+import { useAction } from '../../parts/use-action.ts'
 
 /** Sends a test event. If the endpoint's types have examples, it asks which one. */
 export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
@@ -27,14 +27,16 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
   const [isAsking, setAsking] = useState(false)
   const [type, setType] = useState('')
   const chosen = types.find((one) => one.type === type)
-  const test = useMutation({ mutationFn: () => client.webhooks.test(endpoint.id, { type: chosen?.type }) })
+  const test = useAction({ mutationFn: () => client.webhooks.test(endpoint.id, { type: chosen?.type }) })
   const report = (outcome: TestOutcome): void => tell(noticeOf(t, endpoint, outcome))
   return (
     <>
       <Button
         isBusy={test.isPending || catalogue.isPending}
         onClick={() =>
-          types.length > 0 ? setAsking(true) : test.mutateAsync().then(report, tellProblem(t, tell))
+          types.length > 0
+            ? setAsking(true)
+            : test.mutate(undefined, { onSuccess: report, onError: tellProblem(t, tell) })
         }
       >
         {t.sendTest}
@@ -43,8 +45,7 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
         <Dialog
           title={t.sendTest}
           confirm={t.sendNow}
-          isBusy={test.isPending}
-          onSubmit={() => test.mutateAsync()}
+          action={test}
           onDone={report}
           onClose={() => setAsking(false)}
         >

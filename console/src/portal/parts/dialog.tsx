@@ -1,24 +1,26 @@
 import { useEffect, useId, useRef, useState, type ReactNode } from 'react'
+import type { ActionState } from '../../parts/use-action.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
 import css from './dialog.module.css'
 import { ExpiredNotice } from './expired.tsx'
 import { Problem } from './states.tsx'
 
-/** Asks before something is done. It closes when `onSubmit` has worked, and says why when that rejects. */
+/** Asks before something is done. It closes when the action has worked, and says why when that fails. */
 export function Dialog<Result>(props: {
   title: string
   confirm: string
   danger?: boolean
-  isBusy: boolean
-  onSubmit: () => Promise<Result>
+  action: ActionState<Result, void>
+  /** It can't be confirmed yet. */
+  isLoading?: boolean
   /** It has worked and closed. Screen readers ignore what the page says while it is open. */
   onDone?: (result: Result) => void
   /** It has closed. */
   onClose: () => void
   children: ReactNode
 }) {
-  const { title, confirm, danger = false, isBusy, onSubmit, onDone, onClose, children } = props
+  const { title, confirm, danger = false, action, isLoading = false, onDone, onClose, children } = props
   const t = useTexts()
   const dialog = useRef<HTMLDialogElement>(null)
   const titleId = useId()
@@ -26,24 +28,39 @@ export function Dialog<Result>(props: {
   useEffect(() => dialog.current?.showModal(), [])
   const close = (): void => dialog.current?.close()
   return (
-    <dialog ref={dialog} className={css.dialog} aria-labelledby={titleId} onClose={onClose}>
+    <dialog
+      ref={dialog}
+      className={css.dialog}
+      aria-labelledby={titleId}
+      onClose={onClose}
+      onCancel={(event) => action.isPending && event.preventDefault()}
+    >
       <h2 id={titleId}>{title}</h2>
       <form
         onSubmit={(event) => {
           event.preventDefault()
           setError(null)
-          onSubmit().then((result) => {
-            close()
-            onDone?.(result)
-          }, setError)
+          action.mutate(undefined, {
+            onSuccess(result) {
+              close()
+              onDone?.(result)
+            },
+            onError: setError,
+          })
         }}
       >
         {children}
         <Problem error={error} />
         <ExpiredNotice />
         <div className={css.actions}>
-          <Button onClick={close}>{t.cancel}</Button>
-          <Button type="submit" look={danger ? 'danger' : 'main'} isBusy={isBusy}>
+          {/* closing wouldn't stop it */}
+          <Button
+            aria-disabled={action.isPending || undefined}
+            onClick={action.isPending ? undefined : close}
+          >
+            {t.cancel}
+          </Button>
+          <Button type="submit" look={danger ? 'danger' : 'main'} isBusy={action.isPending || isLoading}>
             {confirm}
           </Button>
         </div>

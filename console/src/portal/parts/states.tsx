@@ -2,6 +2,7 @@ import type { UseQueryResult } from '@tanstack/react-query'
 import { isMillraceError } from 'millrace/errors'
 import type { ReactNode } from 'react'
 import css from '../../parts/states.module.css'
+import { stillTrue } from '../../parts/still-true.ts'
 import { isExpired } from '../api.ts'
 import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
@@ -41,7 +42,8 @@ export function Answer<Data>({
   children: (data: Data) => ReactNode
 }) {
   const t = useTexts()
-  if (query.data !== undefined) return children(query.data)
+  const data = stillTrue(query)
+  if (data !== undefined) return children(data)
   if (query.error === null) return <Loading />
   if (isExpired(query.error)) return <Empty title={t.notLoaded} />
   const title = problemText(t, query.error)

@@ -1,0 +1,48 @@
+import { useCallback, useRef, useState } from 'react'
+
+/** A form that changes something which others can change too. */
+export interface Edits<Subject, Values> {
+  /** What the fields began with. Take their defaults from this, so that nothing changes under the user's hands. */
+  shown: Subject
+  /** For an element around the fields, or among them. With the key, they begin anew after {@link restart}. */
+  ref: (element: Element | null) => void
+  key: number
+  /** The values that the user has changed. Send only these. */
+  changesOf(given: FormData): Partial<Values>
+  /** Whether anything is not saved yet. */
+  hasChanges(): boolean
+  /** Call it with what was saved. */
+  restart(saved: Subject): void
+}
+
+/** @param read the values of the form's fields; it may throw for what the user has typed */
+export function useEdits<Subject, Values extends object>(
+  subject: Subject,
+  read: (given: FormData) => Values,
+): Edits<Subject, Values> {
+  const [{ shown, key }, begin] = useState({ shown: subject, key: 0 })
+  const start = useRef<{ form: HTMLFormElement; fields: FormData }>(null)
+  const ref = useCallback((element: Element | null) => {
+    const form = element?.closest('form')
+    start.current = form ? { form, fields: new FormData(form) } : null
+  }, [])
+  return {
+    shown,
+    ref,
+    key,
+    changesOf(given) {
+      const before = read(start.current!.fields)
+      const changed = Object.entries(read(given)).filter(
+        ([name, value]) => !isSame(value, before[name as keyof Values]),
+      )
+      return Object.fromEntries(changed) as Partial<Values>
+    },
+    hasChanges: () =>
+      start.current !== null && !isSame([...new FormData(start.current.form)], [...start.current.fields]),
+    restart: (saved) => begin({ shown: saved, key: key + 1 }),
+  }
+}
+
+function isSame(one: unknown, other: unknown): boolean {
+  return JSON.stringify(one) === JSON.stringify(other)
+}
