@@ -4,6 +4,7 @@ import { isFamiliarDrizzle, sharedSenderOf, textsOf } from './adapters/as-drizzl
 import { assertTransaction, type Transaction } from './adapters/clients.ts'
 import { numbered, textCast, type Statement } from './adapters/statement-text.ts'
 import { noteId } from './adapters/transaction-id.ts'
+import { unwrapped } from './adapters/unsent-writes.ts'
 import { TextStatement } from './fixed-statement.ts'
 import { quotedName } from './sql-text.ts'
 import { rethrowWrappedSignal, translateError } from './translate-error.ts'
@@ -30,7 +31,9 @@ export async function callFunction(
   const statement = callOf(`${quotedName(schema)}.${name}`, args, usual)
   try {
     const result = await (isFamiliarDrizzle(tx)
-      ? tx.execute(new TextStatement(numbered(statement), statement.values as string[]))
+      ? Reflect.apply(unwrapped.get(tx.execute) ?? tx.execute, tx, [
+          new TextStatement(numbered(statement), statement.values as string[]),
+        ])
       : sharedSenderOf(tx)(statement))
     const [text = '[]'] = textsOf(result)
     const [transactionId, ...rest] = JSON.parse(text) as [string | undefined, ...unknown[]]

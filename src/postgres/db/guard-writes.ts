@@ -3,11 +3,12 @@
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
-import { enclosingTransactions, transactionCounts } from './adapters/app-transaction.ts'
+import { enclosingTransactions, transactionCounts, type AppTransaction } from './adapters/app-transaction.ts'
 import { isTransaction } from './adapters/clients.ts'
 import { isHttpDatabase } from './adapters/http-database.ts'
 import { callerScopes, keepCallers, type Loan } from './adapters/loan.ts'
 import { isOtherDatabase } from './adapters/other-database.ts'
+import type { UnsentWrite } from './adapters/unsent-writes.ts'
 import { isKnownPool } from './client-internals.ts'
 import { outsideTransactions } from './open-transaction.ts'
 import type { Db, TxOption } from './port.ts'
@@ -75,10 +76,25 @@ export function guardWrites<T>(loan: Loan, guard: Guard, work: () => T): Promise
 async function refuseUnsent(loan: Loan): Promise<void> {
   // a branch that nobody awaits may still get to it
   await (loan.callerScope ?? loan).idle()
-  const write = [...loan.unsent.values()].find(({ scope }) => !scope.isUndone())
-  if (write === undefined) return
-  loan.misuse ??= refusal(
-    write.begunBy,
+  loan.misuse ??= neverRan([...loan.unsent])
+}
+
+/** The same for a transaction that the app has begun with Drizzle, and in which Millrace has written. */
+export async function assertAllSent({ notes, outer }: AppTransaction): Promise<void> {
+  // what a savepoint has built may still run after its release
+  if (outer !== undefined || notes?.hasOurWrite !== true) return
+  const built = [...notes.unsent]
+  // `await` only starts a query in the next turn
+  await Promise.resolve()
+  const err = neverRan(built.filter((write) => notes.unsent.has(write)))
+  if (err !== undefined) throw err
+}
+
+function neverRan(unsent: readonly UnsentWrite[]): MillraceError | undefined {
+  const write = unsent.find(({ scope }) => !scope.isUndone())
+  if (write === undefined) return undefined
+  return refusal(
+    `tx.${write.begunBy}`,
     'has built a query that never ran, so the transaction cannot commit: Drizzle only runs a query when you await it. Add the missing `await`, or build the query only where you run it',
   )
 }

@@ -1,6 +1,7 @@
 import type { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { createAsyncContext, slowsPromises, type AsyncContext } from '../../../base/ports/async-context.ts'
 import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
+import type { AppNotes } from './unsent-writes.ts'
 
 /** A transaction or a savepoint of Drizzle that the app has begun. */
 export interface AppTransaction {
@@ -14,6 +15,8 @@ export interface AppTransaction {
   writes: Set<Promise<unknown>>
   /** Why it must not commit. */
   misuse?: MillraceError
+  /** The writes of Drizzle that the app has built, but not used. */
+  notes?: AppNotes
 }
 
 /** The app's transactions in whose functions the caller runs, from the inside out. They may have ended since. */

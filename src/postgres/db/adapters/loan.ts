@@ -6,6 +6,7 @@ import { transactionEnded } from '../transaction-ended.ts'
 import { causes } from '../translate-error.ts'
 import { isSavepointCommand, SqlSavepoints } from './sql-savepoints.ts'
 import type { Scope } from './scope.ts'
+import type { UnsentWrite } from './unsent-writes.ts'
 
 /** The SQLSTATE of a COMMIT or ROLLBACK by somebody who has only borrowed the transaction: see refuse_commit.sql. */
 export const endedByBorrower = 'MR023'
@@ -118,7 +119,7 @@ export class Loan {
   /** The objects whose statements pass it. A wrapper may show one again. */
   readonly gated = new WeakSet<object>()
   /** The writes of Drizzle that the borrower has built, but not used: see unsent-writes.ts. */
-  readonly unsent: Map<object, { begunBy: string; scope: Scope }> = new Map()
+  readonly unsent: Set<UnsentWrite> = new Set()
   /** The number of statements that have passed. */
   sent = 0
   /** The transaction has ended before its owner did. */

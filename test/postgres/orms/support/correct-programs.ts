@@ -321,6 +321,16 @@ const ofBuilders: Record<string, Program> = {
       return [undone, await lazy]
     },
   },
+  'writes that are printed, part of another query, or dropped with their savepoint': {
+    clients: /^(Drizzle|Millrace)/,
+    async handle({ tx, cell }) {
+      const add = (on, n: number) => on.insert(table).values({ cell, n })
+      const added = tx.$with('added').as(add(tx, 1).returning({ n: table.n }))
+      const { select } = tx.with(added)
+      await tx.transaction(async (sp) => [add(sp, 2), add(tx, 3), await fail()]).catch(isBoom)
+      return [add(tx, 4).toSQL().sql, await select().from(added)]
+    },
+  },
   '`$count` beside a slow savepoint that fails': {
     clients: /^(Drizzle|Millrace)/,
     handle: ({ tx, cell, savepoint, write }) =>
