@@ -3,6 +3,7 @@
 // That also shows which calls are made inside a transaction without its `tx`.
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
+import { assertAllSent } from '../guard-writes.ts'
 import {
   enclosingTransactions,
   needsContext,
@@ -12,6 +13,7 @@ import {
 import { drizzleKind, hasMethod, isSingleUse, isTransaction, type Transaction } from './clients.ts'
 import type { Foreign } from './foreign.ts'
 import { lending, loanOf } from './lend.ts'
+import { noteAppWrites } from './unsent-writes.ts'
 
 const { transactions, wrapped } = sharedByCopies('drizzleTransactions', () => ({
   transactions: new WeakMap<object, AppTransaction>(),
@@ -44,6 +46,7 @@ export function appTransactionsOf(tx: Transaction | false | undefined): AppTrans
 /** Makes transactions wait for a write, in case its caller doesn't. */
 export function finishBeforeEnd<T>(write: Promise<T>, around: readonly AppTransaction[]): Promise<T> {
   if (around.length === 0) return write
+  around[0]!.notes!.hasOurWrite = true
   const watched: Promise<T> = write.finally(() => around.forEach(({ writes }) => writes.delete(watched)))
   for (const { writes } of around) writes.add(watched)
   return watched
@@ -76,6 +79,7 @@ function runWatched(work: Work, tx: object, source: object, config: unknown): un
     writes: new Set(),
   }
   transactions.set(tx, own)
+  noteAppWrites(tx, own)
   // each driver has its own method for savepoints
   wrapClassesOf(tx)
   transactionCounts.running++
@@ -117,6 +121,7 @@ async function endAfter(returned: unknown, own: AppTransaction): Promise<unknown
   // the rows must not commit without their event
   if (own.misuse !== undefined) throw own.misuse
   for (const write of unfinished) await write
+  if (own.notes!.unsent.size > 0) await assertAllSent(own)
   // what a released savepoint writes still commits with its rows
   own.hasEnded = own.outer === undefined
   return result
