@@ -6,8 +6,9 @@ import {
   assertArguments,
   checkDirect,
 } from '../../base/errors/unknown-options.ts'
-import { mayBeBatched, type Transaction } from './adapters/clients.ts'
+import { hasMethod, mayBeBatched, type Transaction } from './adapters/clients.ts'
 import { transactionCounts } from './adapters/app-transaction.ts'
+import { holdingEnd, isLentClient } from './adapters/hold-end.ts'
 import { lending } from './adapters/lend.ts'
 import {
   appTransactionsOf,
@@ -164,6 +165,14 @@ function enter<Opened extends Target>(
     lending.hasBegun || (transactionCounts.running > 0 && !isAppTransaction(tx))
       ? refusedCall({ name, options, needsTx, sends: call.sends ?? isWrite, db }, path.ports.log)
       : undefined
+  if (isWrite && hasMethod(tx, 'escapeLiteral') && !isLentClient(tx as object))
+    return (
+      refused ??
+      holdingEnd(tx as object, (mustWait) => {
+        const kept = mustWait ? copyArguments(given) : given
+        return () => start(path, call, methodOf, kept)
+      })
+    )
   if (tx !== false && !mayBeBatched(tx)) return refused ?? start(path, call, methodOf, given)
   const copy = { ...options }
   // a held call starts later

@@ -155,13 +155,19 @@ function overDrizzle(tx: DrizzlePg): Send {
     tx.execute(sql(Object.assign(pieces, { raw: pieces }), ...values.map((value) => sql.param(value))))
 }
 
+/** The values of our statements on clients of `pg`, by which hold-end.ts tells them from the app's. */
+export const ownValues: WeakSet<object> = new WeakSet()
+
 function overQuery(client: QueryClient): Send {
   const send = async (statement: Statement): Promise<unknown> =>
     client.query(numbered(statement), statement.values)
   if (!hasMethod(client, 'escapeLiteral')) return send
   // a client of `pg` queues statements itself, but warns that it will stop doing so
   const inTurn = createTurns()
-  return (statement) => inTurn(() => send(statement))
+  return (statement) => {
+    ownValues.add(statement.values)
+    return inTurn(() => send(statement))
+  }
 }
 
 /** Outside of a transaction, a client may send its statements with `fetch`, whose responses Next.js caches. */

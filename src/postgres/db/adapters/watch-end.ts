@@ -6,6 +6,13 @@ import type { Foreign, Method } from './foreign.ts'
 import type { Loan } from './loan.ts'
 import type { Scope } from './scope.ts'
 
+const watchers = new WeakSet<Method>()
+
+/** Whether a loan is watching the `query` of a client. A wrapper around that would keep the loan from restoring it. */
+export function isWatchedByLoan(client: object): boolean {
+  return watchers.has(Object.getOwnPropertyDescriptor(client, 'query')?.value)
+}
+
 /**
  * Watches a method that sends statements, until the transaction is over. The target then serves others again.
  *
@@ -27,6 +34,7 @@ function watchMethod(target: Foreign, name: string, loan: Loan): () => void {
     if (own === undefined) Reflect.deleteProperty(target, name)
     else Reflect.defineProperty(target, name, own)
   }
+  watchers.add(watching as Method)
   Reflect.defineProperty(target, name, { value: watching, writable: true, configurable: true })
   loan.owner!.onEnd.push(restore)
   return restore
