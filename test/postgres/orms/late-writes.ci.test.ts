@@ -1,17 +1,20 @@
 // The app begins these transactions itself, so Millrace has no loan that watches them.
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { Pool as NeonPool } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle as onNeon } from 'drizzle-orm/neon-serverless'
 import { drizzle as onPg } from 'drizzle-orm/node-postgres'
 import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
+import { PgSchema, text } from 'drizzle-orm/pg-core'
 import pg from 'pg'
 import postgres from 'postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { slowsPromises } from '../../../src/base/ports/async-context.ts'
 import type { Millrace } from '../../../src/millrace.ts'
 import { enclosingTransactions } from '../../../src/postgres/db/adapters/app-transaction.ts'
+import type { Transaction } from '../../../src/postgres/db/adapters/clients.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db, DrizzlePg } from '../../../src/postgres/db/port.ts'
 import type { NeonGateway } from '../../../src/postgres/gateway/neon-gateway.ts'
@@ -51,9 +54,11 @@ const alone = 'would commit on its own'
 const ignore = (): void => {}
 const ended = 'belongs to a transaction that has ended'
 const insert = (tx: DrizzlePg) => tx.execute(sql`insert into public.lines values (${name})`)
-const publish = (tx?: DrizzlePg | false) => store.stream(name).publish({ type: 'made', data: 1 }, { tx })
+const lines = new PgSchema('public').table('lines', { name: text('name') })
+const add = (tx: DrizzlePg) => tx.insert(lines).values({ name })
+const publish = (tx?: Transaction | false) => store.stream(name).publish({ type: 'made', data: 1 }, { tx })
 /** It hashes the event before its statement. */
-const publishSlowly = (tx: DrizzlePg) =>
+const publishSlowly = (tx: Transaction) =>
   store.stream(name).publish({ type: 'made', data: 1 }, { tx, idempotencyKey: 'k' })
 
 async function stored(): Promise<{ rows: number; events: number }> {
@@ -164,6 +169,51 @@ describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle
     expect((await store.queue(name).claim()).messages).toEqual([])
   })
 
+  it.each<[string, (tx: DrizzlePg) => unknown]>([
+    ['insert', (tx) => void add(tx)],
+    ['update', (tx) => void tx.update(lines).set({ name })],
+    ['delete', (tx) => void tx.delete(lines)],
+    ['execute', (tx) => void insert(tx)],
+    ['with', (tx) => void tx.with().update(lines).set({ name })],
+    ['insert in a savepoint', (tx) => tx.transaction(async (inner) => void add(inner))],
+  ])('fails for a query that never ran, but only beside a write of Millrace: %s', async (title, forget) => {
+    const neverRan = `tx.${title.split(' ')[0]} has built a query that never ran`
+    const run = (write: (tx: DrizzlePg) => unknown) =>
+      own.transaction(async (tx) => [await insert(tx), await forget(tx), await write(tx)])
+    await expect(run(publish)).rejects.toThrow(neverRan)
+    await expect(run((tx) => tx.transaction(publish))).rejects.toThrow(neverRan)
+    expect(await stored()).toEqual({ rows: 0, events: 0 })
+    await run(() => store.stream(name).read())
+    expect(await stored()).toEqual({ rows: 1, events: 0 })
+  })
+
+  it.each<[string, number, (tx: DrizzlePg) => unknown]>([
+    ['is returned', 1, add],
+    ['is executed', 2, (tx) => Promise.all([add(tx).execute(), insert(tx).execute()])],
+    ['is awaited by a branch', 1, (tx) => [1].forEach(async () => await add(tx))],
+    ['is prepared', 0, (tx) => add(tx).prepare('unused')],
+    ['is printed', 0, (tx) => add(tx).toSQL()],
+    ['is part of another', 1, (tx) => tx.execute(sql`with added as ${add(tx)} select 1`)],
+    [
+      'is a common table',
+      1,
+      (tx) => {
+        const added = tx.$with('added').as(add(tx).returning())
+        return tx.with(added).select().from(added)
+      },
+    ],
+    ['only reads', 0, (tx) => void tx.select().from(lines)],
+    ['runs after its savepoint', 1, (tx) => tx.transaction(async (sp) => [add(sp)]).then(([one]) => one)],
+    [
+      'belongs to a savepoint that has failed',
+      0,
+      (tx) => tx.transaction(async (inner) => [add(inner), add(tx), inner.rollback()]).catch(ignore),
+    ],
+  ])('commits with a query that %s', async (_title, rows, use) => {
+    await own.transaction((tx) => publish(tx).then(() => use(tx)))
+    expect(await stored()).toEqual({ rows, events: 1 })
+  })
+
   it('keeps a write with `{ tx: false }` after its rollback', async () => {
     const failing = own.transaction((tx) => insert(tx).then(() => publish(false).then(() => tx.rollback())))
     await expect(failing).rejects.toThrow('Rollback')
@@ -201,6 +251,79 @@ describe.each(Object.entries(drivers))("Q3: the app's own transaction of Drizzle
     await own.transaction(publish)
     await publish(own)
     expect(await stored()).toEqual({ rows: 0, events: 2 })
+  })
+})
+
+describe.each([
+  ['pg', pg.Pool],
+  ['Neon', NeonPool as never],
+])('Q3: a bare client of %s', (_, Pool) => {
+  let pool: pg.Pool
+  let client: pg.PoolClient
+  beforeAll(async () => {
+    pool = new Pool({ connectionString: database.url, max: 1 })
+    client = await pool.connect()
+  })
+  afterAll(() => (client.release(), pool.end()))
+
+  it.each([
+    ['begin', 'rollback', 0],
+    ['begin', 'commit', 1],
+    ['begin', 'select 1; /* undo */ ABORT', 0],
+    ['begin; savepoint a', 'rollback to a; commit', 0],
+    ['begin', 'savepoint a; rollback to a; commit', 1],
+    ['select 1', 'begin; select 1; rollback', 1],
+  ])('keeps writes that nobody awaits between `%s` and `%s`', async (before, after, count) => {
+    await client.query(before)
+    const writes = [publishSlowly(client), store.queue(name).send({ data: 1 }, { tx: client })]
+    await client.query(after)
+    const atEnd = await stored()
+    await Promise.all(writes)
+    expect([atEnd.events, (await stored()).events]).toEqual([count, count])
+    expect((await store.queue(name).claim()).messages).toHaveLength(count)
+  })
+
+  it('keeps the order of transactions that are sent all at once', async () => {
+    const event = { type: 'made', data: 0 }
+    const sent = ['rollback', 'commit', 'rollback'].flatMap((end) => {
+      event.data++
+      return [
+        client.query('begin'),
+        store.stream(name).publish(event, { tx: client }),
+        client.query('insert into public.lines values ($1)', [name]),
+        new Promise((resolve) => client.query({ text: end }, resolve)),
+      ]
+    })
+    const query = new pg.Query('select 1')
+    if (Pool === pg.Pool) {
+      expect(client.query(query)).toBe(query)
+      await once(query, 'end')
+    }
+    await Promise.all(sent)
+    expect((await store.stream(name).read()).events).toMatchObject([{ data: 2 }])
+    expect((await stored()).rows).toBe(1)
+  })
+
+  it('goes on after a write that has failed', async () => {
+    await client.query('begin')
+    const failing = store.stream(name).publish({ type: '', data: 1 }, { tx: client })
+    await Promise.all([expect(failing).rejects.toThrow('type'), client.query('rollback')])
+    await publish(client)
+    expect(await stored()).toEqual({ rows: 0, events: 1 })
+  })
+
+  it("works below and above the app's own `query`", async () => {
+    const { query } = client
+    const logging = async (...given: unknown[]) => (
+      await Promise.resolve(),
+      Reflect.apply(query, client, given)
+    )
+    for (const one of [logging, query]) {
+      client.query = one as never
+      await client.query('begin')
+      await Promise.all([publishSlowly(client), client.query('rollback')])
+    }
+    expect(await stored()).toEqual({ rows: 0, events: 0 })
   })
 })
 
