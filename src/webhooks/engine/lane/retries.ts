@@ -1,10 +1,11 @@
 import type { Clock } from '../../../base/ports/ports.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import type { DrainTerms } from '../limits/drain-terms.ts'
-import { memoryPauseMs, type Memory } from '../limits/limits.ts'
+import { memoryPauseMs, slowMs, type Memory } from '../limits/limits.ts'
 import { firstLoadRows, type LoadedDelivery, type LoadLimits } from '../read/load-deliveries.ts'
 import type { IntakeOptions } from './intake.ts'
 import type { Item } from './order.ts'
+import type { Requests } from './requests.ts'
 import { RetryWindow } from './retry-window.ts'
 import type { EngineSettings } from '../limits/settings.ts'
 
@@ -33,6 +34,8 @@ export interface RetriesOptions extends Omit<IntakeOptions, 'services' | 'progre
 const lateMs = 2
 /** While due retries are in memory, asking again sooner than this finds nothing new. */
 const pauseMs = 1_000
+/** With fewer requests left for a webhook, a drain lengthens that pause. */
+const fewRequests = 20
 const maxUnitsPerLoad = 256
 const trimmed = 'the event was trimmed from the stream before it could be delivered'
 
@@ -74,7 +77,7 @@ export class Retries {
   }
 
   /** Loads due retries and units whose head is gone, while other events are being sent. */
-  load(): void {
+  load(requests: Requests): void {
     const { services, order, alarm } = this.#options
     const wantsDue = this.#touched === null && (this.#hasMore || this.#nextLoadAt !== Infinity)
     const wantsUnits = !this.#loadsUnits && order.reloadsWanted
@@ -83,7 +86,7 @@ export class Retries {
     const now = services.clock.now()
     if (now < this.#pausedUntil) return alarm.ring(this.#pausedUntil - now)
     if (wantsUnits && this.#makeRoom(true)) this.#reloadUnits()
-    if (wantsDue && this.#makeRoom(false)) this.#loadDue(now)
+    if (wantsDue && this.#makeRoom(false)) this.#loadDue(now, requests)
   }
 
   /** These rows were written, so a load that started earlier may show outdated values for them. */
@@ -136,13 +139,14 @@ export class Retries {
 
   /**
    * After a load, only a flush says when the next retry is due. A slow retry causes none, so other keys' retries would wait
-   * for the lease's renewal (W4). A drain accepts that, because it may only make a limited number of requests.
+   * for the lease's renewal (W4). A drain with few requests left loads less often, so that they last.
    */
   get #nextLoadAt(): number {
     if (this.#dueAt !== Infinity || this.#usedWindow?.isEmpty !== false) return this.#dueAt
     const { services, order } = this.#options
-    const hasOthers = order.troubledCount + this.unordered > 1
-    return hasOthers && services.drain === undefined ? this.#loadedAt + pauseMs : Infinity
+    if (order.troubledCount + this.unordered <= 1) return Infinity
+    const left = services.drain?.attemptsLeft() ?? Infinity
+    return this.#loadedAt + pauseMs * Math.max(1, fewRequests / left)
   }
 
   get #window(): RetryWindow {
@@ -169,10 +173,15 @@ export class Retries {
     return runsLow && unwritten.size < 2 * maxWindow
   }
 
-  #loadDue(now: number): void {
+  #loadDue(now: number, requests: Requests): void {
     const notBefore = this.#usedWindow?.isEmpty === false ? this.#loadedAt + pauseMs : 0
     const waitMs = this.#hasMore ? 0 : Math.max(this.#nextLoadAt, notBefore) - now
-    if (waitMs > 0) return this.#options.alarm.ring(waitMs)
+    const { services, alarm } = this.#options
+    if (waitMs > 0) return alarm.ring(waitMs)
+    // unless a retry is slow, a flush will soon report what is due, and a drain saves its request
+    const isReported = this.#hasMore || this.#dueAt !== Infinity
+    if (!isReported && services.drain !== undefined && requests.slowRetries === 0)
+      return alarm.ring(slowMs / 4)
     this.#beginLoad(now)
     void this.#fetch(() => this.#fetchDue())
   }
