@@ -410,12 +410,12 @@ async function history({ client, flags, list }: Call<{ limit: number }>, id: str
     limit: flags.limit,
     items: (page) => page.entries,
     head: ['at', 'type', 'fields', 'state', 'by', 'name', 'old url', 'new url'],
-    row: ({ at, type, fields, state, by, url }) =>
+    row: ({ at, type, fields, state, reason, by, url }) =>
       [
         at,
         type,
         fields.join(', ') || null,
-        state,
+        reason === undefined ? state : `${state}: ${reason}`,
         by.isCustomer ? `customer's ${by.kind}` : by.kind,
         by.keyName === undefined ? by.name : `${by.name}, with the key ${by.keyName}`,
         url?.from,

@@ -39,7 +39,9 @@ BEGIN
   END IF;
   v_added := "millrace"."append"('millrace.audit', array_fill(p_type, ARRAY[v_count]), p_ids,
     ARRAY(
-      SELECT CASE WHEN v_key_name IS NULL THEN row_to_json(d)::text
+      SELECT CASE WHEN p_fields = '{state}' AND d.state = 'disabled' THEN (to_jsonb(d) || jsonb_build_object('reason', (
+            SELECT w.state_reason FROM "millrace"."webhooks" w WHERE w.id = d."webhookId")))::text
+          WHEN v_key_name IS NULL THEN row_to_json(d)::text
           ELSE ((to_jsonb(d) #- '{by,keyName}') || jsonb_build_object('keyName', v_key_name))::text END FROM (
         SELECT c.id AS "webhookId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = c.stream_id) AS stream,
             p_fields AS fields, p_by AS "by", CASE WHEN p_fields && '{state,suspended}' THEN (

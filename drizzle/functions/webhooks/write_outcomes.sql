@@ -141,6 +141,10 @@ BEGIN
       "millrace"."describe_alerts"(v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data, p_log),
       array_fill(NULL::text, ARRAY[cardinality(v_types)]), NULL, NULL) a;
     PERFORM "millrace"."wake_stream"(v_told);
+    IF 'webhook.disabled' = ANY (v_now.o_types) THEN
+      PERFORM "millrace"."audit_disabled"(ARRAY(
+        SELECT n.id FROM unnest(v_now.o_types, v_now.o_keys) AS n (type, id) WHERE n.type = 'webhook.disabled'));
+    END IF;
   END IF;
   o_news := v_now.o_news;
   o_busy := array_to_json(coalesce(v_held.o_busy, '{}'));

@@ -11,13 +11,13 @@ import {
   type Schema,
 } from './json-schema.ts'
 
-const kinds = ['key', 'portal', 'login', 'library'] as const
+const kinds = ['key', 'portal', 'login', 'library', 'system'] as const
 const types = ['webhook.created', 'webhook.updated', 'webhook.deleted'] as const
 const states = ['active', 'paused', 'disabled', 'suspended'] as const
 
 /** Who has changed a webhook. */
 export interface Actor {
-  /** An API key or its session in the console, a portal link, your own login, or a call in your code. */
+  /** An API key or its session in the console, a portal link, your own login, a call in your code, or Millrace itself. */
   kind: (typeof kinds)[number]
   /**
    * The `user` of the call or of the portal link. Otherwise a key's name, `root` for the root key, or `user:…` for an agent's
@@ -42,11 +42,16 @@ export interface UserOption {
 /** A change of a webhook. */
 export interface HistoryEntry {
   type: (typeof types)[number]
-  /** What an update has changed: the names of settings, or `state`, `secret`, `offset`, `suspended` or `expiresAt`. */
+  /**
+   * What an update has changed: the names of settings, or `state`, `secret`, `offset`, `suspended` or `expiresAt`. With
+   * `offset` come `resent`, `resendStopped` or `skipped`, which entries of earlier releases lack.
+   */
   fields: string[]
   by: Actor
   /** What a change of `state` or `suspended` has led to; otherwise null. */
   state: (typeof states)[number] | null
+  /** Why Millrace has disabled the webhook, as its `stateReason` said. Absent in other entries. */
+  reason?: string
   /**
    * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook.
    * Absent if the entry isn't about the URL. Entries of earlier releases can lack either.
@@ -76,11 +81,11 @@ const entry = {
   state: orNull(oneOf(...states)),
   at: time,
   next: orNull(integer),
-} satisfies Fields<Omit<HistoryEntry, 'url'>>
+} satisfies Fields<Omit<HistoryEntry, 'url' | 'reason'>>
 
 const url: Schema<HistoryEntry['url']> = object({ from: orNull(text), to: text })
 
 export const historyAnswer = object({
-  history: list(object({ ...entry, 'url?': url })),
+  history: list(object({ ...entry, 'reason?': text, 'url?': url })),
   next: orNull(integer),
 })

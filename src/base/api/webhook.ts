@@ -1,5 +1,6 @@
 import { progressFields, type ReaderProgress } from './reader.ts'
 import { resendFields, type Resend } from './resend.ts'
+import type { TestOutcome } from './delivery.ts'
 import type { EventFilter } from './event-filter.ts'
 import {
   anyObject,
@@ -162,6 +163,12 @@ export interface AgentSubscription {
   expiresAt: string | null
 }
 
+/** When a webhook was last tested, and how that ended. */
+export interface LastTest extends Pick<TestOutcome, 'delivered' | 'durationMs' | 'status' | 'error'> {
+  /** When the test was sent: ISO 8601, UTC. */
+  at: string
+}
+
 /** The state of a webhook. */
 export interface WebhookStatus extends ReaderProgress {
   /** `wh_` and 20 letters and digits. */
@@ -189,6 +196,11 @@ export interface WebhookStatus extends ReaderProgress {
    * `stopResend` ends it. Null: there is none, or it is done.
    */
   resend: Resend | null
+  /**
+   * Its last test, whoever has sent it, as `{ at, delivered, durationMs, status, error }`. `status` is absent if there was no
+   * response, and `error` has at most 300 characters. Null: its current URL has had no test.
+   */
+  lastTest: LastTest | null
   /** The subscription of an AI agent, or null for an ordinary webhook. */
   agent: AgentSubscription | null
   /**
@@ -439,6 +451,9 @@ export const webhookStatus = {
     object({ cause: oneOf('refused', 'requested'), since: time, until: time, rate: orNull(number) }),
   ),
   resend: orNull(object(resendFields)),
+  lastTest: orNull(
+    object({ at: time, delivered: boolean, durationMs: integer, 'status?': integer, 'error?': text }),
+  ),
   agent: orNull(
     object({ id: text, owner: text, event: text, arguments: anyObject, expiresAt: orNull(time) }),
   ),

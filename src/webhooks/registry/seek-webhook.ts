@@ -78,12 +78,12 @@ async function move(
   // a statement can't change the spans that its function has changed, and those begin here
   const changed = sql`select p.id, least(p."from", p."to", p.resent_after) as place from place p join moved m on m.id = p.id`
   // even a seek to the same place can skip retries, or repeat events
-  const fields = { offset: sql`true`, ...(resuming && { state: sql`true` }) }
+  const fields = { offset: sql`true`, ...effectsOf(on, skipRetries), ...(resuming && { state: sql`true` }) }
   const [row] = await runQuery<Moved>(
     on,
     sql`with found as (
         select w.id, w.stream_id, w."offset" as "from", (w.resend ->> 'after'::text)::bigint as resent_after,
-          ${qualified(on, 'last_offset')}() as last
+          greatest(w."offset", (w.resend ->> 'origin'::text)::bigint) as origin, ${qualified(on, 'last_offset')}() as last
         from ${webhooks} w
         where w.id = ${id}::text ${resuming && sql`and w.state <> 'active'`} for update
       ), place as materialized (select f.*, ${to} as "to" from found f),
@@ -99,6 +99,16 @@ async function move(
       from place p`,
   )
   return row
+}
+
+/** What a move `p` has done, for the history. During a resend, `origin` is where the webhook was before it. */
+function effectsOf(on: Executor, skipRetries: boolean): Record<string, SQL> {
+  return {
+    resendStopped: sql`p."from" < p.origin and p."to" >= p.origin`,
+    // a skip to the end of a quiet stream can lead back, and yet repeat nothing
+    resent: sql`(p."to" <= p."from" and not ${skipRetries}::boolean) or ${qualified(on, 'resend_of')}(p.id, 1::bigint) is not null`,
+    skipped: sql`p."to" > p.origin or ${skipRetries}::boolean`,
+  }
 }
 
 /** An SQL expression for the target's offset, at a webhook `f` whose own offset is `"from"`. */

@@ -23,7 +23,7 @@ export async function stopResend(db: Db, id: string, options: TxOption & ByOptio
       stopped as materialized (
         select w.id, w.stream_id, w.tenant from ${on.tables.webhooks} w, ended e where w.id = ${id}::text and e.was_running)
       select ${qualified(on, 'wake_stream')}(s.stream_id),
-        ${audited(on, 'webhook.updated', 'stopped', options.by, { offset: sql`true` })} as audited
+        ${audited(on, 'webhook.updated', 'stopped', options.by, { offset: sql`true`, resendStopped: sql`true` })} as audited
       from stopped s`,
   )
   return getWebhook(db, id, options)

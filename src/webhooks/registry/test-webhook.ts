@@ -21,6 +21,7 @@ import { describeAnswer, describeError } from '../sending/failure-text.ts'
 import type { StreamFormats } from '../sending/formats/own-format.ts'
 import { noWebhook } from './get-webhook.ts'
 import { lackingFormat } from './lacking-format.ts'
+import { saveLastTest, type Tested } from './save-last-test.ts'
 import { isWebhookId } from './webhook-id.ts'
 
 /** What is needed to send a request at once. */
@@ -53,7 +54,7 @@ const skipsType = 'the format skipped the example of this type, which has isTest
 
 /**
  * Sends a signed test event to a webhook now, regardless of its state, types, filter and order, and returns the
- * response. Nothing is stored. One statement, and another one for an example.
+ * response. The outcome becomes its `lastTest`. Two statements, and another one for an example.
  *
  * @param type sends the example of this event type instead of `millrace.test`
  * @throws NOT_FOUND; INVALID_INPUT if the type has no example; CONFLICT while its tenant is suspended, or if this process
@@ -65,12 +66,13 @@ export async function testWebhook(
   parts: ProbeParts,
   type: string = testEvent.type,
 ): Promise<TestOutcome> {
-  if (type !== testEvent.type) {
-    const { result } = await sendProbe(db, id, parts, await readExample(db, id, type, parts.shownTypes))
-    return outcomeOf(result, skipsType)
-  }
-  const { result, triedExamples } = await sendProbe(db, id, parts, testEvent)
-  return outcomeOf(result, triedExamples ? skipsExamples : skipsTest)
+  const probe = type === testEvent.type ? testEvent : await readExample(db, id, type, parts.shownTypes)
+  const { result, triedExamples, tested } = await sendProbe(db, id, parts, probe)
+  const outcome = outcomeOf(result, probe.isExample ? skipsType : triedExamples ? skipsExamples : skipsTest)
+  // a test that its caller has aborted says nothing about the endpoint
+  if (result.kind === 'answer' || !parts.signal.aborted)
+    await saveLastTest(db, tested, outcome, parts.ports.log)
+  return outcome
 }
 
 export async function readExample(
@@ -99,14 +101,15 @@ export async function sendProbe(
   id: string,
   parts: ProbeParts,
   { headers, isExample, ...probe }: Probe & { headers?: Record<string, string> },
-): Promise<{ webhook: ClaimedWebhook; result: AttemptResult; triedExamples?: boolean }> {
-  const { webhook, installationId, clock, askedAt } = await readProbed(db, id, parts.ports)
+): Promise<{ webhook: ClaimedWebhook; result: AttemptResult; tested: Tested; triedExamples?: boolean }> {
+  const { webhook, urlHash, installationId, clock, askedAt } = await readProbed(db, id, parts.ports)
   const now = clock.date()
+  const tested = { id, urlHash, at: now }
   const delivery = parts.delivery(installationId)
   const to = { ...webhook, headers: { ...webhook.headers, ...headers } }
   const call = { attempt: 1, at: now, signal: parts.signal, clock, log: parts.ports.log }
   if (!isOwnFormat(webhook.format))
-    return { webhook, result: await attemptNow(delivery, to, probeEvent(webhook, probe, now), call) }
+    return { webhook, tested, result: await attemptNow(delivery, to, probeEvent(webhook, probe, now), call) }
   const declared = delivery.formatsOf?.(webhook.stream)
   if (declared?.formats.has(webhook.format) !== true) throw await lackingFormat(db, webhook)
   let first: AttemptResult = { kind: 'skipped' }
@@ -117,12 +120,12 @@ export async function sendProbe(
       )
   for (const event of events) {
     const result = await attemptNow(delivery, to, probeEvent(webhook, event, now), call)
-    if (result.kind === 'answer' || result.kind === 'error') return { webhook, result }
+    if (result.kind === 'answer' || result.kind === 'error') return { webhook, tested, result }
     if (first.kind === 'skipped') first = result
     if (clock.now() - askedAt >= formatTimeoutMs) break
   }
   if (first.kind === 'failed') logFormatFailure(parts.ports, webhook, first)
-  return { webhook, result: first, triedExamples: events.length > 1 }
+  return { webhook, tested, result: first, triedExamples: events.length > 1 }
 }
 
 /** A webhook for which a request may be made now, and the database's clock. One statement. */
@@ -130,13 +133,20 @@ export async function readProbed(
   db: Db,
   id: string,
   ports: ProbeParts['ports'],
-): Promise<{ webhook: ClaimedWebhook; installationId: string; clock: Clock; askedAt: number }> {
+): Promise<{
+  webhook: ClaimedWebhook
+  urlHash: string
+  installationId: string
+  clock: Clock
+  askedAt: number
+}> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, installation } = db.tables
   const clock = createDatabaseClock(db, ports)
   const askedAt = clock.now()
   const [row] = await runQuery<{
     webhook: string
+    url_hash: string
     installation_id: string
     ours: boolean
     suspended: boolean
@@ -144,6 +154,7 @@ export async function readProbed(
   }>(
     db,
     sql`select ${qualified(db, 'describe_webhooks')}(array[w.id], null, null) as webhook,
+        ${qualified(db, 'url_hash')}(w.url, w.sealed_auth)::text as url_hash,
         w.suspended, i.id::text as installation_id, ${belongsToEnvironment(db)} as ours,
         ${sql.raw(databaseMsText)} as now
       from ${webhooks} w cross join ${installation} i
@@ -157,7 +168,13 @@ export async function readProbed(
       'the tenant is suspended, so nothing is sent to it until it is resumed',
     )
   clock.learn(toNumber(row.now), askedAt)
-  return { webhook: readWebhooks(row.webhook)[0]!, installationId: row.installation_id, clock, askedAt }
+  return {
+    webhook: readWebhooks(row.webhook)[0]!,
+    urlHash: row.url_hash,
+    installationId: row.installation_id,
+    clock,
+    askedAt,
+  }
 }
 
 export function probeEvent(webhook: ClaimedWebhook, { type, dataText }: Probe, now: Date): StoredEvent {

@@ -42,6 +42,8 @@ export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
       'state', p.state, 'stateReason', p.state_reason, 'suspended', p.suspended,
       'failingSince', ${isoText(failingSince(sql`p`))}, 'slowdown', ${slowdownJson(sql`p`)},
       'resend', case when p.resend is not null then ${qualified(on, 'resend_of')}(p.id, ${most}) end,
+      'lastTest', case when p.last_test is null then null
+        when p.tested_url_hash = ${qualified(on, 'url_hash')}(p.url, p.sealed_auth) then p.last_test end,
       'agent', case when p.owner is not null then json_build_object('id', p.subscription -> 'id', 'owner', p.owner,
         'event', p.subscription -> 'event', 'arguments', p.subscription -> 'arguments',
         'expiresAt', ${isoText(sql`p.expires_at`)}) end,

@@ -176,7 +176,7 @@ export interface Webhooks {
   resume(id: string, options?: TxOption & UserOption & ResumeOption): Promise<Webhook>
   /**
    * Sends a signed test event now. Returns `delivered` and `durationMs`, with the response's `status` and its body as
-   * `answer`, or with an `error`.
+   * `answer`, or with an `error`. The webhook keeps the outcome as its `lastTest`.
    *
    * @param options.type Sends the example of this event type, which looks like a real event. Default: a `millrace.test`
    *   event.

@@ -199,5 +199,8 @@ it("W23: a portal counts, starts and stops a resend, and sees nothing of other c
   await webhooks.seek(id, { time })
   expect((await webhooks.get(id)).resend).toMatchObject({ total: 2, left: 2 })
   expect(await webhooks.stopResend(id)).toEqual(before)
-  expect((await webhooks.history(id))[0]).toMatchObject({ fields: ['offset'], by: { kind: 'portal' } })
+  expect((await webhooks.history(id))[0]).toMatchObject({
+    fields: ['offset', 'resent'],
+    by: { kind: 'portal' },
+  })
 })

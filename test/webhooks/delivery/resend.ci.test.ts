@@ -104,6 +104,45 @@ it('a resend shows its progress until it is done, and then a stop changes nothin
   expect(await webhooks.history(id)).toEqual(history)
 })
 
+it('W21: the history tells a resend, its end and a skip apart', async () => {
+  const { platform, webhooks, id, offsets, publish, pause } = await start(3)
+  const sought = async (offset: number, skipRetries = false): Promise<string> => {
+    await webhooks.seek(id, { offset, skipRetries })
+    return (await webhooks.history(id))[0]!.fields.join()
+  }
+  await pause()
+  const { offset: origin } = await webhooks.get(id)
+  await publish(3)
+  const end = (await platform.store.stream('orders').search({})).events[0]!.offset
+  expect(await sought(0)).toBe('offset,resent')
+  expect(await sought(offsets[0]!)).toBe('offset,resent')
+  expect(await sought(0, true)).toBe('offset,resent,skipped')
+  expect(await sought(end)).toBe('offset,resendStopped,skipped')
+  expect(await sought(end, true)).toBe('offset,skipped')
+  expect(await sought(origin)).toBe('offset,resent')
+})
+
+it('W21: the history has a disabling with its reason, which outlasts the next start', async () => {
+  const { platform, webhooks, id, publish } = await start(1)
+  platform.endpoints.answer = () => ({ status: 410 })
+  await publish(1, 2)
+  await platform.advance(5_000)
+  const { stateReason: reason } = await webhooks.get(id)
+  expect(reason).toContain('410')
+  platform.endpoints.answer = () => ({})
+  await webhooks.resume(id)
+  const [resumed, disabled, created] = await webhooks.history(id)
+  const by = { kind: 'system', name: null, isCustomer: false }
+  expect(disabled).toMatchObject({
+    type: 'webhook.updated',
+    fields: ['state'],
+    state: 'disabled',
+    reason,
+    by,
+  })
+  expect([resumed!.state, 'reason' in resumed!, created!.type]).toEqual(['active', false, 'webhook.created'])
+})
+
 it('W23: a stop ends a resend that waits behind a failure, so that new events go on', async () => {
   const { platform, webhooks, id, publish, states, arriving } = await start(4, {}, [2])
   platform.endpoints.answer = ({ data }) => ({ status: data === 1 ? 500 : 200 })
@@ -114,7 +153,11 @@ it('W23: a stop ends a resend that waits behind a failure, so that new events go
   await webhooks.stopResend(id)
   expect(await arriving()).toEqual([4])
   expect(await states()).toBe('delivered delivered dead delivered delivered')
-  expect((await webhooks.history(id)).map(({ fields }) => fields.join())).toEqual(['offset', 'offset', ''])
+  expect((await webhooks.history(id)).map(({ fields }) => fields.join())).toEqual([
+    'offset,resendStopped',
+    'offset,resent',
+    '',
+  ])
 })
 
 it.for([

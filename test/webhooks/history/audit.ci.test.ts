@@ -102,9 +102,10 @@ it.for([
       entry(['url']),
       entry(['state'], 'paused'),
       entry(['state'], 'active'),
-      ...['secretHeaders', 'auth', 'secret', 'offset'].map((field) => entry([field])),
+      ...['secretHeaders', 'auth', 'secret'].map((field) => entry([field])),
+      entry(['offset', 'resent']),
       entry(['state'], 'paused'),
-      entry(['offset', 'state'], 'active'),
+      entry(['offset', 'skipped', 'state'], 'active'),
       ...(tenant === null ? [] : [entry(['suspended'], 'suspended'), entry(['suspended'], 'active')]),
     ]
     const urls = [

@@ -12,7 +12,13 @@ import table from '../../parts/table.module.css'
 import { useOwnTenant } from '../../shell/grant.ts'
 import css from './history.module.css'
 
-const kinds = { key: 'API key', portal: 'Portal link', login: 'Login', library: 'Application code' }
+const kinds = {
+  key: 'API key',
+  portal: 'Portal link',
+  login: 'Login',
+  library: 'Application code',
+  system: 'Millrace',
+}
 
 /** Who has changed the webhook, and when. */
 export function History({ id }: { id: string }): ReactNode {

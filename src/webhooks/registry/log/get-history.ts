@@ -10,10 +10,11 @@ import { isoText } from '../../../postgres/db/sql-text.ts'
 import { noWebhook } from '../get-webhook.ts'
 import { isWebhookId } from '../webhook-id.ts'
 
-interface Line extends Omit<HistoryEntry, 'url' | 'next'> {
+interface Line extends Omit<HistoryEntry, 'url' | 'reason' | 'next'> {
   offset: number
   url: NonNullable<HistoryEntry['url']> | null
   keyName: string | null
+  reason: string | null
 }
 
 /**
@@ -33,9 +34,10 @@ export async function getWebhookHistory(
   const [row] = await runQuery<{ history: string }>(db, historyStatement(db, id, limit + 1, cursor))
   if (row === undefined) throw noWebhook()
   const lines = JSON.parse(row.history) as Line[]
-  return lines.slice(0, limit).map(({ offset, url, keyName, ...entry }, place) => ({
+  return lines.slice(0, limit).map(({ offset, url, keyName, reason, ...entry }, place) => ({
     ...entry,
     ...(keyName !== null && { by: { ...entry.by, keyName } }),
+    ...(reason !== null && { reason }),
     ...(url && { url }),
     next: place + 1 < lines.length ? offset : null,
   }))
@@ -48,6 +50,7 @@ function historyStatement(db: Executor, id: string, count: number, cursor: numbe
   return sql`select array_to_json(array(
       select json_build_object('offset', c."offset", 'type', c.type, 'fields', c.data -> 'fields'::text, 'by', c.data -> 'by'::text,
         'keyName', c.data -> 'keyName'::text, 'state', c.data -> 'state'::text, 'at', ${isoText(sql`c.published_at`)},
+        'reason', c.data -> 'reason'::text,
         'url', (select json_build_object('from', u.old_url, 'to', u.new_url) from ${webhookChanges} u
           where u."offset" = c."offset" and u.new_url is not null))
       from ${streams} s cross join lateral (

@@ -67,6 +67,7 @@ export function webhookSuite(api: Api): void {
         timeoutMs: 15_000,
         rateLimit: null,
         resend: null,
+        lastTest: null,
         headers: {},
         eventHeaders: false,
         headerPrefix: null,
