@@ -203,10 +203,12 @@ function responseOf({ answers, media }: Route, objects: Set<string>): string {
   return `${Object.keys(answers).join(' or ')}${body ? ` with ${words(body)}` : ''}`
 }
 
-function remarkOn({ query, repeat }: Route): string {
+function remarkOn({ query, repeat, keepsResponse }: Route): string {
   if (query?.cursor) return ' Paged.'
-  if (repeat?.startsWith('replays')) return ' Takes an [`Idempotency-Key`](http.md#idempotency-keys).'
-  return repeat === 'acts again' ? ' A repeat acts again.' : ''
+  const takesKey = ' Takes an [`Idempotency-Key`](http.md#idempotency-keys).'
+  if (repeat === 'acts again')
+    return keepsResponse ? `${takesKey} Without one, a repeat acts again.` : ' A repeat acts again.'
+  return keepsResponse || repeat?.startsWith('replays') ? takesKey : ''
 }
 
 function objectSection(objects: Set<string>): string {

@@ -20,7 +20,15 @@ export async function pageFetch(...[url, init]: Parameters<typeof fetch>): Promi
   // the connection can still break in the body
   await response.clone().arrayBuffer()
   if (response.status < 500) unanswered.delete(request)
-  // what was deleted can be made anew
-  if (response.ok && method === 'DELETE') unanswered.clear()
+  if (response.ok) forgetUndone(method, String(url))
   return response
+}
+
+/** What was deleted can be made anew, and what was made anew can be deleted again. Such a request is no repeat. */
+function forgetUndone(method: string, url: string): void {
+  for (const request of unanswered.keys()) {
+    const [itsMethod, itsUrl] = JSON.parse(request) as string[]
+    if (itsMethod === 'DELETE' ? method === 'PUT' && itsUrl === url : method === 'DELETE')
+      unanswered.delete(request)
+  }
 }

@@ -7,7 +7,11 @@ import { runQuery } from './run.ts'
 export interface Receipt {
   result: string
   sealed: string
+  ageMs: number
 }
+
+/** How long a receipt is kept. */
+export const receiptLife = /* @__PURE__ */ sql.raw(`interval '24 hours'`)
 
 /**
  * Finds a receipt that hasn't expired. It also deletes more expired ones than a request adds, so the table stays small
@@ -18,9 +22,40 @@ export async function findReceipt(on: Executor, id: string): Promise<Receipt | u
     on,
     sql`with own as (${deleteExpiredReceipts(on, 1, sql`o.id = ${id}::text`)}),
         oldest as (${deleteExpiredReceipts(on, 10)})
-      select r.result, r.sealed from ${on.tables.receipts} r where r.id = ${id}::text and r.expires_at >= now()`,
+      select r.result, r.sealed, (extract(epoch from now() + ${receiptLife} - r.expires_at) * 1000::numeric)::integer as "ageMs"
+      from ${on.tables.receipts} r where r.id = ${id}::text and r.expires_at >= now()`,
   )
   return receipt
+}
+
+/** Inserts a receipt. Returns false if there is one with this id. One statement. */
+export async function insertReceipt(
+  on: Executor,
+  id: string,
+  { result, sealed }: Omit<Receipt, 'ageMs'>,
+  tenant: SQL,
+): Promise<boolean> {
+  const rows = await runQuery(
+    on,
+    sql`insert into ${on.tables.receipts} (id, result, sealed, tenant, expires_at)
+      values (${id}::text, ${result}::text, ${sealed}::text, ${tenant}, now() + ${receiptLife}) on conflict do nothing returning 1`,
+  )
+  return rows.length > 0
+}
+
+/** Replaces a receipt that still has this `sealed`, or with null deletes it. One that was erased stays so. One statement. */
+export async function replaceReceipt(
+  on: Executor,
+  id: string,
+  sealed: string,
+  next: Omit<Receipt, 'ageMs'> | null,
+): Promise<void> {
+  const { receipts } = on.tables
+  const write =
+    next === null
+      ? sql`delete from ${receipts} r`
+      : sql`update ${receipts} r set result = ${next.result}::text, sealed = ${next.sealed}::text`
+  await runQuery(on, sql`${write} where r.id = ${id}::text and r.sealed = ${sealed}::text`)
 }
 
 /** A statement that returns a row for each receipt that it deletes. It never waits for a lock. */

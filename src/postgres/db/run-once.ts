@@ -5,6 +5,7 @@ import { sql, SQL, type Query } from 'drizzle-orm'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { openMainQuery } from './adapters/statement-text.ts'
 import type { Db, Executor } from './port.ts'
+import { receiptLife } from './receipts.ts'
 import { runQuery } from './run.ts'
 
 /** What a write has done, now or in the first request. */
@@ -75,7 +76,7 @@ async function runWithReceipt(
     ), millrace_saved as (
       insert into ${on.tables.receipts} (id, result, sealed, tenant, expires_at)
       select ${request.id}::text, row_to_json(r.*)::text, ${await request.seal(made)}::text, ${tenant}::text,
-        now() + interval '24 hours'
+        now() + ${receiptLife}
       from millrace_rows r where ${when})
     select row_to_json(r.*)::text as result, ${when} as saved from millrace_rows r`,
   ])

@@ -39,24 +39,47 @@ export async function handleOnce<Result extends Response | { response: Response 
 }
 
 async function keyedRequestOf(c: RouteContext, options: RepeatOptions): Promise<KeyedRequest> {
+  const { id, seal, open } = await receiptKeyOf(c, options)
+  const request: KeyedRequest = {
+    id,
+    seal,
+    async findFirst() {
+      const receipt = await findReceipt(options.db, id)
+      if (receipt === undefined) return
+      request.first = { row: JSON.parse(receipt.result), made: await open(receipt.sealed) }
+    },
+  }
+  return request
+}
+
+/** Identifies the receipt of a request, and encrypts what it stores. */
+export interface ReceiptKey extends Pick<KeyedRequest, 'id' | 'seal'> {
+  /** @throws IDEMPOTENCY_CONFLICT if another request has sealed it */
+  open(sealed: string): Promise<unknown>
+}
+
+/**
+ * @param scope where the key counts. Default: on all routes
+ * @throws INVALID_INPUT, BODY_TOO_LARGE
+ */
+export async function receiptKeyOf(
+  c: RouteContext,
+  options: RepeatOptions,
+  scope: string[] = [],
+): Promise<ReceiptKey> {
   const key = c.req.header(field)
   assertLabel(key, field, 256)
   const { grant, subject } = c.caller
   // a login never gets a response that was made for the root key, or for other scopes
-  const name = JSON.stringify([grant.isAppLogin ? grant.scopes : subject, key])
+  const name = JSON.stringify([grant.isAppLogin ? grant.scopes : subject, key, ...scope])
   const content = await contentHashOf(c)
   // every installation has a root key, and neither it nor the idempotency key is in the database
   const sealer = await createSealer({ current: `millrace-receipt:${name}${options.rootKey}` })
-  const request: KeyedRequest = {
+  return {
     id: await sha256Hex(name),
     seal: (made) => sealer.seal(JSON.stringify({ made }), content),
-    async findFirst() {
-      const receipt = await findReceipt(options.db, request.id)
-      if (receipt === undefined) return
-      request.first = { row: JSON.parse(receipt.result), made: await open(sealer, receipt.sealed, content) }
-    },
+    open: (sealed) => unseal(sealer, sealed, content),
   }
-  return request
 }
 
 /** Reads the body, and leaves a copy for the handler, which applies its own limit. */
@@ -70,7 +93,7 @@ async function contentHashOf({ req, hono }: RouteContext): Promise<string> {
 }
 
 /** The hash of the request is only stored as part of the encryption, because a body can contain a weak password. */
-async function open(sealer: Sealer, sealed: string, content: string): Promise<unknown> {
+async function unseal(sealer: Sealer, sealed: string, content: string): Promise<unknown> {
   try {
     return JSON.parse(await sealer.open(sealed, content)).made
   } catch {

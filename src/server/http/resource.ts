@@ -7,6 +7,7 @@ import { admit } from './admit.ts'
 import { assertNoFields } from './body.ts'
 import type { Gate } from './auth.ts'
 import { notifyHost, type AppOptions } from './context.ts'
+import { keepResponse } from './keep-response.ts'
 import { problemResponse } from './problem.ts'
 import { assertKnown } from './query.ts'
 import { handleOnce, type RepeatOptions } from './repeats.ts'
@@ -63,7 +64,9 @@ type Host = Pick<AppOptions, 'ports' | 'onNewWork'>
 type KeyedHost = Host & Pick<AppOptions, 'db'> & { gate: Gate }
 
 /** What the routes need from their host: to replay, to check keys, or to wake something. */
-type HostOf<Declared> = [Extract<Declared[keyof Declared], { repeat: 'replays' }>] extends [never]
+type HostOf<Declared> = [
+  Extract<Declared[keyof Declared], { repeat: 'replays' } | { keepsResponse: true }>,
+] extends [never]
   ? Declared[keyof Declared] extends { callers: string }
     ? Declared[keyof Declared] extends { wakes: 'nothing' }
       ? [host?: Host]
@@ -117,6 +120,11 @@ function serveKeyed(
   const pattern = patternOf(path)
   const parameters = Object.keys(route.query ?? {})
   const isStrict = path.startsWith('/v1/')
+  const takesKey = route.repeat === 'replays' || route.keepsResponse === true
+  const hasKey = ({ req }: RouteContext): boolean => takesKey && req.header('idempotency-key') !== undefined
+  // the repeat of a deletion can't be checked against what it has deleted, and its response shows nothing
+  const checksOnce = (c: RouteContext): boolean =>
+    hasKey(c) && c.req.method === 'DELETE' && route.shows === 'own webhook'
 
   async function check(hono: Context, query: URLSearchParams): Promise<RouteContext | Response> {
     const caller = await admit(hono, host.gate)
@@ -124,7 +132,7 @@ function serveKeyed(
     assertReadablePath(hono.req.url)
     const c = { ...contextOf(hono, pattern), caller }
     assertMayCall(c, route, query)
-    await keepToTenant(c, route, query, host.db)
+    if (!checksOnce(c)) await keepToTenant(c, route, query, host.db)
     return c
   }
 
@@ -133,11 +141,15 @@ function serveKeyed(
     const c = await check(hono, query).catch(throwWithResponse)
     if (!('caller' in c)) return c
     if (isStrict) assertKnown(query, parameters)
-    const hasKey = route.repeat === 'replays' && c.req.header('idempotency-key') !== undefined
     if (route.body === undefined) await assertNoFields(c.req.raw)
-    return wakingInDoubt(hono, route, host, () =>
-      hasKey ? handleOnce(c, host, async () => handle(c, query)) : handle(c, query),
-    )
+    return wakingInDoubt(hono, route, host, () => {
+      if (!hasKey(c)) return handle(c, query)
+      if (route.repeat === 'replays') return handleOnce(c, host, async () => handle(c, query))
+      return keepResponse(c, route, host, async () => {
+        if (checksOnce(c)) await keepToTenant(c, route, query, host.db)
+        return handle(c, query)
+      })
+    })
   }
 }
 

@@ -50,7 +50,9 @@ async function post(path: string, key: string, body = '{"data":1}'): Promise<Res
 it('every changing route says what a repeat does, and OpenAPI shows it', () => {
   expect(routesWhere(({ repeat }, name) => !repeat !== name.startsWith('GET'))).toEqual([])
   expect(routesWhere(({ repeat }) => repeat === 'replays')).toEqual(Object.keys(repeatCases).toSorted())
-  const keyed = routesWhere(({ repeat }) => repeat?.startsWith('replays') === true)
+  const keyed = routesWhere(
+    ({ repeat, keepsResponse }) => keepsResponse ?? repeat?.startsWith('replays') === true,
+  )
   const creating = routesWhere(({ answers }, name) => name.startsWith('POST') && 201 in answers)
   expect(keyed).toEqual(expect.arrayContaining(creating))
   for (const [path, methods] of Object.entries(openApiDocument('1').paths))

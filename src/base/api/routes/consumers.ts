@@ -28,6 +28,7 @@ export const consumerRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
   'POST /v1/streams/:stream/consumers/:consumer/seek': {
@@ -37,6 +38,7 @@ export const consumerRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'acts again',
+    keepsResponse: true,
     body: named('OffsetBody'),
     answers: ok(named('Offset')),
   },
@@ -46,6 +48,7 @@ export const consumerRoutes = {
     callers: ['keys'],
     wakes: 'queue targets',
     repeat: 'acts again',
+    keepsResponse: true,
     body: rebuildBody,
     optional: true,
     answers: ok(named('Offset')),
@@ -56,6 +59,7 @@ export const consumerRoutes = {
     callers: ['keys'],
     wakes: 'queue targets',
     repeat: 'acts again',
+    keepsResponse: true,
     answers: ok(object({ retried: boolean })),
   },
   'GET /v1/streams/:stream/consumers/:consumer/events': {

@@ -34,6 +34,7 @@ export const eventTypeRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
 } satisfies Routes

@@ -25,12 +25,14 @@ export const jobPageRoutes = {
     summary: 'Retry the runs of a group now',
     scopes: ['manage', 'publish'],
     repeat: 'acts again',
+    keepsResponse: true,
   },
   'POST /v1/jobs/:job/failures/cancel': {
     ...ofGroup,
     summary: 'Cancel the runs of a group that are retrying, or dismiss those that have failed',
     scopes: ['manage'],
     repeat: 'no effect',
+    keepsResponse: true,
   },
   'POST /v1/jobs/:job/runs': {
     ...changing,

@@ -102,6 +102,7 @@ export const jobRoutes = {
     summary: 'Cancel a run',
     scopes: ['manage'],
     repeat: 'no effect',
+    keepsResponse: true,
     body: cancelBody,
     optional: true,
     answers: ok(object({ cancelled: boolean })),

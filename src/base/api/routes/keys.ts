@@ -39,6 +39,7 @@ export const keyRoutes = {
     shows: 'own data',
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     query: byUser,
     answers: none,
   },

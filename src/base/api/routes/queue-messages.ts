@@ -35,6 +35,7 @@ export const queueMessageRoutes = {
     callers: ['keys'],
     wakes: 'queue targets',
     repeat: 'acts again',
+    keepsResponse: true,
     body: messageChangeBody,
     answers: ok(named('WaitingMessage')),
   },
@@ -44,6 +45,7 @@ export const queueMessageRoutes = {
     callers: ['keys'],
     wakes: 'queue targets',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
   'POST /v1/queues/:queue/claim': {

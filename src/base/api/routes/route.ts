@@ -55,6 +55,11 @@ export interface Route {
    * - `acts again`: it creates nothing, but sends, claims or moves something once more.
    */
   repeat?: 'replays' | 'replays offsets' | 'no effect' | 'acts again'
+  /**
+   * For `no effect` and `acts again`: with an `Idempotency-Key`, a repeat gets the first response, and the handler doesn't run. Set it
+   * if a page calls the route, and a repeat would do more, or report that there was nothing to do.
+   */
+  keepsResponse?: true
   /** Query parameters. Under `/v1`, all others are refused. */
   query?: Record<string, Schema>
   body?: Schema

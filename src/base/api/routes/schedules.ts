@@ -33,6 +33,7 @@ export const scheduleRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
   'POST /v1/schedules/:name/pause': {

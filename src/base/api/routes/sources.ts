@@ -32,6 +32,7 @@ export const sourceRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
   'POST /in/:name': {

@@ -35,6 +35,7 @@ export const tenantRoutes = {
     // housekeeping erases what the request has no time for
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: { 200: named('Erasure'), 202: named('Erasure') },
   },
   'POST /v1/tenants/:tenant/suspend': {
@@ -65,6 +66,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'acts again',
+    keepsResponse: true,
     body: nothing,
     optional: true,
     answers: ok(named('Tenant')),

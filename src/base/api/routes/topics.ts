@@ -41,6 +41,7 @@ export const topicRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: none,
   },
 } satisfies Routes

@@ -66,6 +66,7 @@ export const webhookRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     query: byUser,
     answers: none,
   },

@@ -104,19 +104,23 @@ const keyHeader = {
 }
 const replayHeaders = { 'Idempotent-Replayed': { description: '`true` for a repeat.', schema: text } }
 
-function takesKey({ repeat }: Route): boolean {
-  return repeat === 'replays' || repeat === 'replays offsets'
+function takesKey({ repeat, keepsResponse }: Route): boolean {
+  return repeat === 'replays' || repeat === 'replays offsets' || keepsResponse === true
 }
 
 function describe(method: string, path: string, operation: Route, helps: Helps): OpenApiOperation {
   const api = path.startsWith('/v1/')
-  const { scopes, callers, repeat } = operation
+  const { scopes, callers, repeat, keepsResponse } = operation
   const parameters = [
     ...pathParameters(path),
     ...describeQuery(operation, helps),
     ...(takesKey(operation) ? [keyHeader] : []),
   ]
-  const rules = [scopes.length > 0 && `Scopes: ${scopes.join(', ')}.`, repeat && repeats[repeat]]
+  const rules = [
+    scopes.length > 0 && `Scopes: ${scopes.join(', ')}.`,
+    repeat && repeats[repeat],
+    keepsResponse && 'With the same Idempotency-Key, it does nothing, and gets the first response.',
+  ]
   const paragraphs = [rules.filter(Boolean).join(' '), ...notesOn(`${method} ${path}`)]
   const description = paragraphs.filter(Boolean).join('\n\n')
   return {
