@@ -29,7 +29,7 @@ export function clientOf(
 /** Prepares a call. Its stream, queue and tenant all have the same name. */
 type Case = (client: Client, name: string, db: Db) => Promise<(options: CreateOptions) => Promise<unknown>>
 
-async function startRun(client: Client, name: string, db: Db): Promise<number> {
+export async function startRun(client: Client, name: string, db: Db): Promise<number> {
   await runQuery(db, sql`insert into millrace.queues (name, is_job) values (${name}::text, true)`)
   return (await client.queue(name).send({ data: 1, headers: { [tenantHeader]: name } })).id
 }
