@@ -72,7 +72,7 @@ export interface TroubledWebhook {
    * - `slowed`: it has been slowed down for five minutes, and an event has waited that long for its first attempt.
    * - `late`: it has an event that it hasn't tried. The first one has the overview's `oldestWaitingAt`.
    * - `paused`: it is paused, and events wait.
-   * - `flaky`: at least three attempts have failed in the last hour, but not all.
+   * - `flaky`: at least three attempts have failed in the last hour, but not all. A single outage whose retries are done doesn't count.
    * - `retrying`, `dead`: it has such deliveries.
    */
   problem: (typeof webhookProblems)[number]

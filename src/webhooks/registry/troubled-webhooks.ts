@@ -153,18 +153,24 @@ function unread(db: Db): SQL {
 
 /** Each webhook's failed attempts in the last hour. Postgres can't see the limit, so it takes the index even if it expects fewer. */
 function failures(attempts: SQL, limit: number | null): SQL {
-  return sql`select a.webhook_id as id, count(*) as logged, count(a.failed_at), min(a.failed_at) as first, max(a.failed_at) as last
+  return sql`select a.webhook_id as id, count(*) as logged, count(a.failed_at), min(a.failed_at) as first, max(a.failed_at) as last,
+      min(a.delivered_at) as first_delivered
     from (
-      select a.webhook_id, case when a.outcome <> 'delivered' and a.early is not true then a.at end as failed_at
+      select a.webhook_id, case when a.outcome <> 'delivered' and a.early is not true then a.at end as failed_at,
+        case when a.outcome = 'delivered' then a.at end as delivered_at
       from ${attempts} a where a.at > now() - interval '1 hour' order by a.at desc limit (select ${limit}::integer)) a
     group by a.webhook_id`
 }
 
-/** A success resets `failing_since`. That column has the time of a flush, which can be seconds after the failure. */
+/**
+ * A success resets `failing_since`. That column has the time of a flush, which can be seconds after the failure. If no retry has
+ * succeeded between the failures, they were one outage, which is over once its retries are done.
+ */
 function flaky(db: Db, failed: SQL): SQL {
   return sql`select f.* from ${failed} f cross join lateral ${webhook(db, sql`f.id`)}
     where f.count >= ${leastFailures}::bigint and w.state = 'active' and not w.suspended
-      and coalesce(w.failing_since > f.first + interval '10 seconds', true)`
+      and coalesce(w.failing_since > f.first + interval '10 seconds', true)
+      and (f.first_delivered > f.last and w.failing_since is null and w.due_at is null) is not true`
 }
 
 /** The ids of the webhooks that have deliveries in a state. It reads one entry for each, of the index that `order` chooses. */

@@ -2,6 +2,24 @@ import { expect, it, onTestFinished } from 'vitest'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createWorld } from '../../webhooks/delivery/support/world.ts'
 
+it('an endpoint that has recovered from one outage is not flaky, but one that fails again is', async () => {
+  const world = await createWorld()
+  onTestFinished(() => world.close())
+  const client = checkedClient(world.db)
+  await world.webhook({ scheduleMs: [0, 1] })
+  world.start()
+  for (const [round, flaky] of [0, 1].entries()) {
+    world.receiver.answerNext({ status: 500 }, { status: 500 }, { status: 500 })
+    await world.publish(['k'])
+    await world.until(
+      "select from millrace.attempts where outcome = 'delivered'",
+      (rows) => rows.length > round,
+    )
+    expect((await client.webhooks.list({ problem: 'flaky' })).webhooks).toHaveLength(flaky)
+    expect((await client.overview()).troubled).toHaveLength(flaky)
+  }
+})
+
 it('the overview names whose the lag, the retries and the dead letters are', async () => {
   const world = await createWorld()
   onTestFinished(() => world.close())
