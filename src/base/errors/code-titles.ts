@@ -10,7 +10,7 @@ export const errorTitles: Record<ErrorCode, string> = {
   INVALID_NAME: 'The name is not allowed.',
   TARGET_FORBIDDEN: 'This webhook URL is not allowed.',
   OFFSET_AHEAD: 'The offset is beyond the last one of this database.',
-  UNAUTHORIZED: 'The request has no valid API key.',
+  UNAUTHORIZED: 'The request has no valid API key, token or portal link.',
   WEBHOOK_INVALID: 'The webhook is not authentic, or too old; `details.reason` says why.',
   FORBIDDEN: 'The API key does not allow this.',
   NOT_FOUND: 'The resource does not exist.',

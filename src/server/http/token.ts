@@ -5,6 +5,11 @@ import { bytesOf, fromUrlText, sign, toUrlText, verifiedText } from './signature
 const prefix = 'mr_token_'
 const runPrefix = 'mr_run_'
 
+/** Whether a text is meant as a token, valid or not. */
+export function isToken(text: string): boolean {
+  return text.startsWith(prefix) || text.startsWith(runPrefix)
+}
+
 /** Encodes the claims as text for headers and URLs. */
 export function createToken(claims: TokenClaims, rootKey: string): Promise<string> {
   return sign(

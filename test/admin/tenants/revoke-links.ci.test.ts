@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import pg from 'pg'
 import type { App } from '../../../src/app/entries/node-app.ts'
 import { createClient, type Client } from '../../../src/client/client.ts'
+import { createToken } from '../../../src/server/http/token.ts'
 import { call, rootKey, useApps } from '../../app/support/apps.ts'
 
 const apps = useApps()
@@ -55,6 +56,35 @@ async function accessOf({ app, orders, upload }: ReturnType<typeof createServer>
   ]
   return { tokens, key: ['/v1/webhooks', key] as Access, run }
 }
+
+it('a refusal says that a link or a token was revoked, has expired, or is not valid', async () => {
+  const server = createServer()
+  const { tokens } = await accessOf(server, 'umbrella')
+  await server.app.store.tenants.revokeLinks('umbrella')
+  const expired = await createToken(
+    { issuer: 'root', until: 1, stream, tenantKey: null, portal: { readOnly: false } },
+    rootKey,
+  )
+  const refused: Access[] = [
+    tokens[0]!,
+    tokens[2]!,
+    tokens[4]!,
+    [events, expired],
+    [events, `${expired}x`],
+    [events, 'mr_key_x'],
+  ]
+  const details = []
+  for (const [path, key] of refused)
+    details.push((await (await call(server.app, path, undefined, key)).json()).detail)
+  expect(details).toEqual([
+    'the portal link was revoked: get a new one',
+    'the token was revoked: get a new one',
+    'the token was revoked: get a new one',
+    'the portal link has expired: get a new one',
+    'the token or portal link is not valid',
+    'the API key is not valid',
+  ])
+})
 
 it("H9: ends every kind of a tenant's tokens and nothing else, and later ones work", async () => {
   const server = createServer()

@@ -141,7 +141,8 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
         }
       }
       const first = await read(integer(query, 'after', 0, maxPosition))
-      if (first === undefined) return hasEnded ? unauthorized(true, options) : noRun()
+      if (first === undefined)
+        return hasEnded ? unauthorized('the token was revoked: get a new one', options) : noRun()
       return pushRun(c, options, { id, first, read }) ?? c.json(first)
     },
   }
