@@ -22,7 +22,14 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
       <Answer query={deliveries} rows={2}>
         {({ pages }) => {
           const found = pages.flatMap((page) => page.deliveries)
-          if (found.length === 0) return <p className={css.none}>No webhook asks for this event.</p>
+          if (found.length === 0)
+            return (
+              <p className={css.none}>
+                {deliveries.hasNextPage
+                  ? 'This event is for none of the first webhooks.'
+                  : 'This event is for none of the existing webhooks. A webhook that was deleted may have received it.'}
+              </p>
+            )
           return (
             <ul className={css.list}>
               {found.map(({ webhookId, url, state, trouble, receipts, attempts }) => (
