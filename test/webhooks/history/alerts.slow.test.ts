@@ -70,8 +70,10 @@ describe.for([
       { wasReported: false },
       { disableAt: null },
     ])
-    // deliveries change nothing
-    expect(await webhooks.history(id)).toHaveLength(3)
+    // of all that deliveries do, only the disabling is a change
+    const history = await webhooks.history(id)
+    expect(history).toHaveLength(4)
+    expect(history.filter(({ by }) => by.kind === 'system')).toMatchObject([{ state: 'disabled' }])
   })
 
   it('W20: warns again after a disabled webhook was resumed, but not after a pause or a new URL', async () => {
@@ -118,5 +120,10 @@ describe.for([
     await platform.call('PATCH', `/v1/webhooks/${other.id}`, { description: 'new' })
     await platform.advance(5_000)
     expect(platform.endpoints.at('log')).toHaveLength(changes.length + 1)
+    // so does a disabling, which no call reports
+    platform.endpoints.answer = ({ to }) => ({ status: to === 'other' ? 410 : 200 })
+    await platform.publish([{ data: 1 }])
+    await platform.advance(5_000)
+    expect(platform.endpoints.at('log')).toHaveLength(changes.length + 2)
   })
 })
