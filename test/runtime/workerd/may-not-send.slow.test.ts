@@ -61,6 +61,25 @@ async function start(setup: WorkerSetup) {
   return { workerd, store, endpoint, rows, post, expectNothingSent }
 }
 
+it('H1: a Worker keeps the response to a request with an Idempotency-Key', async () => {
+  const { workerd, store } = await start({ entry: 'workers/edge.ts', bindings: local })
+  const { id } = (await store.webhooks.list()).webhooks[0]!
+  const headers = {
+    authorization: `Bearer ${rootKey}`,
+    'content-type': 'application/json',
+    'idempotency-key': 'a',
+  }
+  for (const replayed of [null, 'true']) {
+    const response = await workerd.fetch(
+      new Request(`http://worker/v1/webhooks/${id}/seek`, { method: 'POST', headers, body: '{"offset":0}' }),
+    )
+    expect([await response.json(), response.headers.get('idempotent-replayed')]).toEqual([
+      { offset: 0, waiting: 0 },
+      replayed,
+    ])
+  }
+})
+
 it.each([
   ["with the proxy's setting", 'proxy', { ...local, MILLRACE_EGRESS_PROXY: 'http://127.0.0.1:9' }, {}],
   ['without the flag for a public fetch', 'flag', {}, withoutFlag],

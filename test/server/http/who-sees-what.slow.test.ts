@@ -200,7 +200,7 @@ it("W23: a portal counts, starts and stops a resend, and sees nothing of other c
   expect((await webhooks.get(id)).resend).toMatchObject({ total: 2, left: 2 })
   expect(await webhooks.stopResend(id)).toEqual(before)
   expect((await webhooks.history(id))[0]).toMatchObject({
-    fields: ['offset', 'resent'],
+    fields: ['offset', 'resendStopped'],
     by: { kind: 'portal' },
   })
 })

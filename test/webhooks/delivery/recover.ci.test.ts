@@ -262,7 +262,8 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     }
     expect(await accepted()).toEqual([0, 1])
     await webhooks.recover(id)
-    expect((await webhooks.history(id)).filter(({ fields }) => fields.includes('state'))).toHaveLength(3)
+    const states = (await webhooks.history(id)).flatMap(({ state }) => state ?? [])
+    expect(states.toReversed().join()).toBe('disabled,active,disabled,active,disabled,active')
   })
 
   it('W22: leaves a pause alone, and an event that was given up before its turn', async () => {
