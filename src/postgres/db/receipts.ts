@@ -51,11 +51,13 @@ export async function replaceReceipt(
   next: Omit<Receipt, 'ageMs'> | null,
 ): Promise<void> {
   const { receipts } = on.tables
-  const write =
+  const isOwn = sql`r.id = ${id}::text and r.sealed = ${sealed}::text`
+  await runQuery(
+    on,
     next === null
-      ? sql`delete from ${receipts} r`
-      : sql`update ${receipts} r set result = ${next.result}::text, sealed = ${next.sealed}::text`
-  await runQuery(on, sql`${write} where r.id = ${id}::text and r.sealed = ${sealed}::text`)
+      ? sql`delete from ${receipts} r where ${isOwn}`
+      : sql`update ${receipts} r set result = ${next.result}::text, sealed = ${next.sealed}::text where ${isOwn}`,
+  )
 }
 
 /** A statement that returns a row for each receipt that it deletes. It never waits for a lock. */
