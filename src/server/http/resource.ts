@@ -141,13 +141,17 @@ function serveKeyed(
     const c = await check(hono, query).catch(throwWithResponse)
     if (!('caller' in c)) return c
     if (isStrict) assertKnown(query, parameters)
-    if (route.body === undefined) await assertNoFields(c.req.raw)
+    // with a key, the body is first read for its hash, which leaves a copy
+    const run = async () => {
+      if (route.body === undefined) await assertNoFields(c.req.raw)
+      return handle(c, query)
+    }
     return wakingInDoubt(hono, route, host, () => {
-      if (!hasKey(c)) return handle(c, query)
-      if (route.repeat === 'replays') return handleOnce(c, host, async () => handle(c, query))
+      if (!hasKey(c)) return run()
+      if (route.repeat === 'replays') return handleOnce(c, host, run)
       return keepResponse(c, route, host, async () => {
         if (checksOnce(c)) await keepToTenant(c, route, query, host.db)
-        return handle(c, query)
+        return run()
       })
     })
   }
