@@ -22,9 +22,15 @@ export function useEdits<Subject, Values extends object>(
 ): Edits<Subject, Values> {
   const [{ shown, key }, begin] = useState({ shown: subject, key: 0 })
   const start = useRef<{ form: HTMLFormElement; fields: FormData }>(null)
+  // a restart replaces the field in which somebody has pressed Enter
+  const focused = useRef<string>(null)
   const ref = useCallback((element: Element | null) => {
     const form = element?.closest('form')
     start.current = form ? { form, fields: new FormData(form) } : null
+    if (!form || focused.current === null) return
+    const field = form.elements.namedItem(focused.current)
+    focused.current = null
+    if (field instanceof HTMLElement) field.focus()
   }, [])
   return {
     shown,
@@ -39,7 +45,13 @@ export function useEdits<Subject, Values extends object>(
     },
     hasChanges: () =>
       start.current !== null && !isSame([...new FormData(start.current.form)], [...start.current.fields]),
-    restart: (saved) => begin({ shown: saved, key: key + 1 }),
+    restart(saved) {
+      const { activeElement } = document
+      focused.current = start.current?.form.contains(activeElement)
+        ? activeElement!.getAttribute('name')
+        : null
+      begin((earlier) => ({ shown: saved, key: earlier.key + 1 }))
+    },
   }
 }
 
