@@ -16,7 +16,7 @@ interface Patterns {
   ending: string | null
   /** Like `ending`, but only after punctuation. */
   wholeEnding: string | null
-  others: string[]
+  words: string[]
 }
 
 /** A text with spaces in place of the tabs, line breaks and invisible marks that come along when it is pasted. */
@@ -24,25 +24,33 @@ export function pastedText(text: string): string {
   return text.replace(/[\t-\r\u2000-\u200b\u200e\u200f\u2028-\u202f\u2060\ufeff]/g, ' ')
 }
 
+/** The `no.` of `order no. 1042`, which keys don't have. */
+const numberSign = /(?<![^\s([])(?:n[or]|num|number|id|n[°º]|№)(?:[.:#]*\s+(?=\S*\d)|\.(?=\d))/gi
+
 /**
- * The one rule by which people find events, as patterns that JavaScript and Postgres read alike. The text's last word has to
- * end the key, and each word before it has to be in the key, the type or the tenant. Case and punctuation don't matter, and
- * a number is a word of its own. So `#1042` and `Acme order 1042` find `order_1042` and `ORDER1042`, but not `order_11042`.
+ * The one rule by which people find events, as patterns that JavaScript and Postgres read alike. One of the text's words has to
+ * end the key, and the others have to be in the key, the type or the tenant. Their order, case and punctuation don't matter, and
+ * a number is a word of its own. So `#1042` and `order no. 1042 Acme` find `order_1042` and `ORDER1042`, but not `order_11042`.
  */
 function patternsOf(given: string): Patterns {
   const text = typeof given === 'string' ? pastedText(given) : given
   assertLabel(text, 'search', 256)
   const words = text
+    .replace(numberSign, '')
     .split(/\s/)
     .map((word) => word.split(new RegExp(`${separator}|(?<=\\d)(?=\\D)|(?<=\\D)(?=\\d)`)).filter(Boolean))
     .filter((parts) => parts.length > 0)
     .slice(-maxWords)
-  const last = words.pop()
+  const endingOf = (start?: string): string | null =>
+    words.length === 0
+      ? null
+      : `(?:${[...new Set(words.map((parts) => wordPattern(parts, start)))].join('|')})${separator}*$`
+  const anywhere = words.map((parts) => `${wordPattern(parts)}(?:$|${beside(parts.at(-1)!)})`)
   return {
     text,
-    ending: last === undefined ? null : `${wordPattern(last)}${separator}*$`,
-    wholeEnding: last === undefined ? null : `${wordPattern(last, separator)}${separator}*$`,
-    others: [...new Set(words.map((parts) => `${wordPattern(parts)}(?:$|${beside(parts.at(-1)!)})`))],
+    ending: endingOf(),
+    wholeEnding: endingOf(separator),
+    words: words.length > 1 ? [...new Set(anywhere)] : [],
   }
 }
 
@@ -75,24 +83,24 @@ function inAnyCase(letters: string): string {
 
 /** Tests events against what a person has typed. @throws INVALID_INPUT */
 export function searchMatcher(typed: string): (event: Searched) => boolean {
-  const { text, ending, others } = patternsOf(typed)
+  const { text, ending, words } = patternsOf(typed)
   const end = ending === null ? null : new RegExp(ending, 'u')
-  const words = others.map((word) => new RegExp(word, 'u'))
+  const wanted = words.map((word) => new RegExp(word, 'u'))
   return ({ key, type, tenant }) =>
     key === text ||
     (key !== null &&
       end !== null &&
       end.test(key) &&
-      words.every((word) => word.test([key, type, tenant].join(' '))))
+      wanted.every((word) => word.test([key, type, tenant].join(' '))))
 }
 
 /** {@link searchMatcher} as an SQL condition. @param event the alias of the event's row */
 export function matchesSearch(event: SQL, typed: string): SQL {
-  const { text, ending, others } = patternsOf(typed)
-  const words = others.map(
+  const { text, ending, words } = patternsOf(typed)
+  const wanted = words.map(
     (word) => sql` and concat_ws(' ', ${event}.key, ${event}.type, ${event}.tenant) ~ ${word}::text`,
   )
-  return sql`(${event}.key = ${text}::text or ${event}.key ~ ${ending}::text${sql.join(words)})`
+  return sql`(${event}.key = ${text}::text or ${event}.key ~ ${ending}::text${sql.join(wanted)})`
 }
 
 /** How well a matching event fits, in SQL: 0 is best. Many random ids end in `a7`, and would otherwise hide `order_7`. */

@@ -66,6 +66,16 @@ it('the search box, a stream and a webhook find the same events, and `key` stays
     '(.*)': ['(.*)'],
     'A\\B[9': ['a\\b[9]'],
     '😀': ['注文-😀'],
+    '77 hooli': both,
+    'order 77, Hooli': ['order_77'],
+    '77 order': ['order_77'],
+    'order no. 77': ['order_77'],
+    'Order No.77': ['order_77'],
+    'invoice number INV-3042': ['INV-3042'],
+    'no 77': both,
+    '77 globex': [],
+    'hooli invoice': [],
+    'cart no. 77': [],
     'cart 77': [],
     'globex 77': [],
     '8': ['Größe/Ü8'],
@@ -122,6 +132,9 @@ it("takes a customer's name, and a name that is also a word hides nothing", asyn
     for (const gap of [' ', '\t', '\u00a0', '\u202f'])
       expect.soft(await owners(`${name}${gap}55`), name + gap).toEqual(['org_0'])
   expect((await client.search('Initech\u00a0Inc')).tenants).toMatchObject([{ name: 'org_0' }])
+  expect(await owners('order no. 55 Initech Inc')).toEqual(['org_0'])
+  expect(await owners('55 org_1')).toEqual(['org_1'])
+  expect(await owners('55 Initech')).toEqual(['org_0', 'org_1'])
   expect(await owners('Initech 55')).toEqual(['org_0', 'org_1'])
   expect(await owners('order 55')).toEqual(['org_0', 'org_1', 'org_2'])
 })
@@ -144,6 +157,7 @@ it('reads a limited part of a long history, says so, and still finds the old eve
     from millrace.streams s, generate_series(1, 50000) n where s.name = 'orders'`)
   expect(await found('1042')).toEqual(['invoices 1042', 'more in orders'])
   expect(await found('Acme Ltd 1042')).toEqual(['orders 1042', 'orders order_1042'])
+  expect(await found('1042 Acme Ltd')).toEqual(['orders 1042', 'orders order_1042'])
   for (const prepare of ['', 'analyze millrace.events']) {
     await world.sql(prepare)
     for (const [text, most] of Object.entries({

@@ -29,7 +29,7 @@ export function OlderEvents({ byKey: { key, tenant, cappedStreams } }: Pick<Matc
       </ul>
       {cappedStreams.length >= mostStreams && <LeftOut>Other streams may have it too.</LeftOut>}
       {tenant === null && (
-        <LeftOut>To look much further back, put the tenant’s id first, as in “acme 1042”.</LeftOut>
+        <LeftOut>To look much further back, add the tenant’s id, as in “acme 1042”.</LeftOut>
       )}
     </Panel>
   )

@@ -115,6 +115,9 @@ function Found({ q, results, byKey, tenants, only, listsRuns }: Findings & { q: 
           )}
         </Panel>
       )}
+      {results.length === 0 && listsRuns && (
+        <p>No event was found by its key. The data of events isn’t searched.</p>
+      )}
       <OlderEvents byKey={byKey} />
       {listsRuns && (
         <Panel title="Runs with this text in their input">
@@ -140,7 +143,7 @@ function Results({ q, results, isCapped }: { q: string; results: Result[]; isCap
       <Empty title={isCapped ? 'Nothing found so far' : 'Nothing found'}>
         Search for an event’s key, such as <code>order 1042</code>, a tenant’s name or description, the id of
         a webhook or a run, a dedupe key, a text in a run’s input, or the whole <code>webhook-id</code> header
-        of a delivery. Test events and deleted events can’t be found.
+        of a delivery. The data of events isn’t searched, and test events and deleted events can’t be found.
       </Empty>
     )
   return (

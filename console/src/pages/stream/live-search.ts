@@ -2,7 +2,7 @@ import { client, type StoredEvent } from '../../api.ts'
 
 /**
  * Tests newly published events against a search. Only the server has the rule, so it is asked about each new key that
- * ends like the text.
+ * ends with a word of the text.
  */
 export function liveSearch(
   stream: string,
@@ -11,7 +11,7 @@ export function liveSearch(
 ): (event: StoredEvent) => Promise<boolean> {
   const known = new Map<string, boolean>()
   return async ({ offset, key, type, tenant }) => {
-    if (key === null || lastWord(key) !== lastWord(search)) return false
+    if (key === null || !wordsOf(search).includes(wordsOf(key).at(-1) ?? '')) return false
     const kind = JSON.stringify([key, type, tenant])
     if (!known.has(kind)) {
       const { events } = await client.stream(stream).search({ search, before: offset + 1, limit: 1, signal })
@@ -21,9 +21,6 @@ export function liveSearch(
   }
 }
 
-function lastWord(text: string): string | undefined {
-  return text
-    .toUpperCase()
-    .match(/[\p{L}\d]+/gu)
-    ?.at(-1)
+function wordsOf(text: string): string[] {
+  return text.toUpperCase().match(/\p{L}+|\d+/gu) ?? ['']
 }

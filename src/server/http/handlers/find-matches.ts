@@ -28,7 +28,7 @@ interface Guess {
 }
 
 /**
- * Finds what a question to support starts from. At most three statements, and one for each guess at a tenant.
+ * Finds what a question to support starts from. At most five statements, and one for each guess at a tenant.
  *
  * @throws INVALID_INPUT
  */
@@ -52,9 +52,28 @@ export async function findMatches(db: Db, typed: string): Promise<Matches> {
   const events = await eventsWithId(db, text, installation)
   // nobody means a key by one of Millrace's own ids
   if (events.length + found.messages.length + found.webhooks.length > 0) return { ...found, events, byKey }
-  const keyed = await findEvents(db, text, JSON.parse(guesses) as Guess[])
+  const asTyped = await findEvents(db, text, JSON.parse(guesses) as Guess[])
+  const keyed = asTyped.byKey.events.length > 0 ? asTyped : ((await findWithNameLast(db, text)) ?? asTyped)
   const others = keyed.tenants.filter(({ name }) => !found.tenants.some((one) => one.name === name))
   return { ...found, tenants: [...found.tenants, ...others].slice(0, maxTenants), events, byKey: keyed.byKey }
+}
+
+/** Reads `1042 Acme Ltd.` as `Acme Ltd. 1042`. It is only a second try, because a tenant's id can be a number too. */
+async function findWithNameLast(
+  db: Db,
+  text: string,
+): Promise<Pick<Matches, 'byKey' | 'tenants'> | undefined> {
+  const [, key, name] = /^(\D*\d\S*)\s+(.+)$/.exec(text) ?? []
+  if (name === undefined) return undefined
+  const turned = `${name} ${key}`
+  const [row] = await runQuery<{ guesses: string }>(
+    db,
+    sql`select (${guessTenants(db, turned)})::text as guesses`,
+  )
+  const guesses = JSON.parse(row!.guesses) as Guess[]
+  if (guesses.length === 0) return undefined
+  const found = await findEvents(db, turned, guesses)
+  return found.byKey.events.length > 0 ? found : undefined
 }
 
 /** A guess only adds to the search of all events, or a customer named "Order Desk" would hide everybody's `order 1042`. */
