@@ -1,3 +1,4 @@
+import type { EventCount } from '../base/api/event-count.ts'
 import type { ConsumerPlace } from '../base/api/reader.ts'
 import type { PublishedMany, PublishedOne } from '../base/api/published.ts'
 import type { EventErasure } from '../base/api/tenant.ts'
@@ -74,6 +75,10 @@ export interface StreamClient<Events extends object = AnyEvents> {
   info(options?: CallOptions): Promise<StreamInfo>
   /** Sets its retention. Absent fields stay as they are. Creates the stream if needed. */
   configure(retention: Partial<Retention>, options?: CallOptions): Promise<Retention>
+  /** Counts the events that are beyond these limits, up to 100,000. Changes nothing. @throws NOT_FOUND */
+  previewRetention(
+    options: CallOptions & { ageMs?: number | undefined; count?: number | undefined },
+  ): Promise<EventCount>
   /** Allows AI agents to read the stream and subscribe to it, or ends that and all their subscriptions. */
   openToAgents(open: boolean, options?: ChangeOptions): Promise<void>
   /** Deletes the events up to an offset. Returns how many. */
@@ -168,6 +173,9 @@ export function createStream<Events extends object>(send: Send, name: string): S
     async configure(retention, { signal } = {}) {
       const answer = await send({ method: 'PATCH', path, body: bodyOf({ retention }), signal })
       return jsonOf<{ retention: Retention }>(answer).retention
+    },
+    async previewRetention({ signal, ...query }) {
+      return jsonOf(await send({ path: `${path}/retention-preview`, query, signal }))
     },
     async openToAgents(open, options) {
       const request = { ...options, path: `${path}/agents` }

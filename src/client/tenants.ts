@@ -1,3 +1,4 @@
+import type { EventCount } from '../base/api/event-count.ts'
 import type { Erasure, Tenant, TenantInput, TenantPage } from '../base/api/tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
@@ -23,6 +24,8 @@ export interface TenantsClient {
   resume(tenant: string, options?: ChangeOptions): Promise<Tenant>
   /** Ends the tenant's portal links and tokens, on all servers within 10 seconds. Its API keys and webhooks stay, and later links work. */
   revokeLinks(tenant: string, options?: CallOptions): Promise<Tenant>
+  /** Counts the events that `erase` would delete, up to 100,000. @throws NOT_FOUND if nothing has this tenant */
+  previewErasure(tenant: string, options?: CallOptions): Promise<EventCount>
   /**
    * Erases a tenant for good, with its events in all streams, its webhooks, its keys and everything stored about
    * them. If there is a lot, `done` is false after a few seconds: the server continues, and you can call this again
@@ -52,6 +55,9 @@ export function createTenants(send: Send): TenantsClient {
     suspend: act('suspend'),
     resume: act('resume'),
     revokeLinks: act('revoke-links'),
+    async previewErasure(tenant, { signal } = {}) {
+      return jsonOf(await send({ path: `${item(tenant)}/erasure-preview`, signal }))
+    },
     async erase(tenant, { signal } = {}) {
       return jsonOf(await send({ method: 'DELETE', path: item(tenant), signal }))
     },

@@ -11,9 +11,9 @@ import type { Retention } from './stream-info.ts'
 import { keepUnreadOf } from './unread.ts'
 
 /** One second. With less, readers couldn't keep up with the deletion. */
-const minAgeMs = 1_000
+export const minAgeMs = 1_000
 /** A hundred years. */
-const maxAgeMs = 3_155_760_000_000
+export const maxAgeMs = 3_155_760_000_000
 
 /**
  * Changes the retention of a stream. Fields that aren't given stay as they are. Creates the stream if needed, and

@@ -16,6 +16,8 @@ const ofTheServer = [
   ...['POST /v1/jobs/:job/failures/retry', 'POST /v1/jobs/:job/failures/cancel'],
   // for those who run the app, not for its code
   'GET /v1/workers',
+  // what the console shows before it deletes
+  ...['GET /v1/streams/:stream/retention-preview', 'GET /v1/tenants/:tenant/erasure-preview'],
   // for the portal and the console: an app's own code has `preview`
   'POST /v1/webhooks/:id/sign',
   // called by providers

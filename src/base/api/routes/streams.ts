@@ -1,4 +1,5 @@
-import { named, text } from '../json-schema.ts'
+import { eventCount } from '../event-count.ts'
+import { integer, named, text } from '../json-schema.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
 export const streamRoutes = {
@@ -26,5 +27,13 @@ export const streamRoutes = {
     repeat: 'no effect',
     body: named('RetentionBody'),
     answers: ok(named('Retention')),
+  },
+  'GET /v1/streams/:stream/retention-preview': {
+    summary: 'Count the events that a retention would delete',
+    scopes: ['read'],
+    callers: ['keys'],
+    wakes: 'nothing',
+    query: { ageMs: integer, count: integer },
+    answers: ok(eventCount),
   },
 } satisfies Routes

@@ -1,4 +1,5 @@
 import { nothing } from '../bodies.ts'
+import { eventCount } from '../event-count.ts'
 import { named } from '../json-schema.ts'
 import { byUser, ok, page, pageOf, type Routes } from './route.ts'
 
@@ -27,6 +28,13 @@ export const tenantRoutes = {
     body: named('TenantInput'),
     optional: true,
     answers: ok(named('Tenant')),
+  },
+  'GET /v1/tenants/:tenant/erasure-preview': {
+    summary: 'Count the events that erasing a tenant would delete',
+    scopes: ['manage'],
+    callers: ['keys'],
+    wakes: 'nothing',
+    answers: ok(eventCount),
   },
   'DELETE /v1/tenants/:tenant': {
     summary: 'Erase a tenant: its events, webhooks, keys and tokens',

@@ -4,8 +4,9 @@ import { eraseBody, retentionBody } from '../../../base/api/bodies.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { streamRoutes } from '../../../base/api/routes/streams.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
-import { configureStream } from '../../../events/streams/configure-stream.ts'
+import { configureStream, maxAgeMs, minAgeMs } from '../../../events/streams/configure-stream.ts'
 import type { HorizonHolder } from '../../../events/streams/horizon-holders.ts'
+import { previewRetention } from '../../../events/streams/preview-retention.ts'
 import { listStreams, streamInfo } from '../../../events/streams/stream-info.ts'
 import { trimStream } from '../../../events/streams/trim-stream.ts'
 import { readStoredFormats } from '../../../webhooks/registry/stored-formats.ts'
@@ -20,6 +21,7 @@ export function streamHandlers(options: AppOptions): Handlers<typeof streamRoute
     'GET /v1/streams': list(options),
     'GET /v1/streams/:stream': show(options),
     'PATCH /v1/streams/:stream': configure(options),
+    'GET /v1/streams/:stream/retention-preview': preview(options),
   }
 }
 
@@ -60,6 +62,13 @@ function configure({ db, ports }: AppOptions): Handler<'PATCH /v1/streams/:strea
   return async (c) => {
     const { retention } = parseBody(retentionBody, await readJsonObject(c.req.raw))
     return c.json(await configureStream(db, c.req.param('stream'), retention, {}, ports.log))
+  }
+}
+
+function preview({ db }: AppOptions): Handler<'GET /v1/streams/:stream/retention-preview'> {
+  return async (c, query) => {
+    const limits = { ageMs: integer(query, 'ageMs', minAgeMs, maxAgeMs), count: integer(query, 'count', 0) }
+    return c.json(await previewRetention(db, c.req.param('stream'), limits))
   }
 }
 

@@ -4,6 +4,7 @@ import type { tenantRoutes } from '../../../base/api/routes/tenants.ts'
 import { tenantBody, type Tenant } from '../../../base/api/tenant.ts'
 import { putTenant, resumeTenant, suspendTenant } from '../../../admin/tenants/change-tenant.ts'
 import { eraseTenant } from '../../../admin/tenants/erase-tenant.ts'
+import { previewErasure } from '../../../admin/tenants/preview-erasure.ts'
 import { getTenant, listTenants } from '../../../admin/tenants/read-tenants.ts'
 import { revokeLinks } from '../../../admin/tenants/revoke-links.ts'
 import { readOptionalObject } from '../body.ts'
@@ -20,6 +21,8 @@ export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof
     'GET /v1/tenants': list(options),
     'GET /v1/tenants/:tenant': show(options),
     'PUT /v1/tenants/:tenant': put(options),
+    'GET /v1/tenants/:tenant/erasure-preview': async (c) =>
+      c.json(await previewErasure(db, c.req.param('tenant'))),
     'DELETE /v1/tenants/:tenant': erase(options, gate),
     'POST /v1/tenants/:tenant/suspend': act((tenant, by) =>
       suspendTenant(db, tenant, { clock: ports.clock, by }),

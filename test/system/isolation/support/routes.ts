@@ -59,6 +59,7 @@ export const routeCases: Record<string, RouteCase> = {
   'GET /v1/webhooks': ['reads'],
   'PUT /v1/sources/:name': ['labels', () => beside({ ...source, stream: newName() })],
   'GET /v1/tenants/:tenant': ['finds'],
+  'GET /v1/tenants/:tenant/erasure-preview': ['finds'],
   'PUT /v1/tenants/:tenant': ['finds', () => ({ body: () => ({ maxWebhooks: 1000 }) })],
   'POST /v1/tenants/:tenant/suspend': ['finds', inPlaceOfAcme('initech')],
   'POST /v1/tenants/:tenant/revoke-links': ['finds', inPlaceOfAcme('initech')],

@@ -44,6 +44,10 @@ export function streamFields(): RouteHelps {
       'retention.keepUnread':
         "how long expired events wait for a consumer or webhook that hasn't read them: null is up to 90 days, true has no end, and false is not at all (default: unchanged)",
     },
+    'GET /v1/streams/:stream/retention-preview': {
+      '?ageMs': 'count the events that are older than this (default: no limit)',
+      '?count': 'count all but this many of the newest events (default: no limit)',
+    },
     'DELETE /v1/streams/:stream/events': { '?through': required('the last offset to delete') },
     'POST /v1/streams/:stream/erase': {
       offsets: { description: 'the offsets of the events', maxItems: maxErasedEvents },

@@ -39,6 +39,9 @@ export const streamNotes = {
   'PATCH /v1/streams/:stream': [
     "Creates the stream if needed. The response has a `warning` if a consumer's rebuild needs every event.",
   ],
+  'GET /v1/streams/:stream/retention-preview': [
+    'Counts up to 100,000 events, and then sets `capped`. It includes the events that would still wait for a reader.',
+  ],
   'GET /v1/streams/:stream/types': [
     "A tenant's key sees the types once the tenant has an event, a consumer or a webhook on the stream.",
   ],

@@ -116,6 +116,9 @@ export const webhookNotes = {
   'POST /v1/tenants/:tenant/revoke-links': [
     "This includes the tokens of the tenant's runs. All servers refuse them within 10 seconds. API keys and webhooks stay, and later links work.",
   ],
+  'GET /v1/tenants/:tenant/erasure-preview': [
+    'Counts up to 100,000 events, and then sets `capped`. It also finds a tenant that only has events or runs.',
+  ],
   'DELETE /v1/tenants/:tenant': [
     'Erases its events in all streams, its webhooks with their secrets, deliveries and attempts, and ' +
       'its runs, sources, keys and consumers. It also erases what other webhooks and `millrace.webhooks` ' +
