@@ -133,6 +133,7 @@ it("takes a customer's name, and a name that is also a word hides nothing", asyn
       expect.soft(await owners(`${name}${gap}55`), name + gap).toEqual(['org_0'])
   expect((await client.search('Initech\u00a0Inc')).tenants).toMatchObject([{ name: 'org_0' }])
   expect(await owners('order no. 55 Initech Inc')).toEqual(['org_0'])
+  expect((await client.search('Globex')).tenants).toMatchObject([{ name: 'globex' }])
   expect(await owners('55 org_1')).toEqual(['org_1'])
   expect(await owners('55 Initech')).toEqual(['org_0', 'org_1'])
   expect(await owners('Initech 55')).toEqual(['org_0', 'org_1'])

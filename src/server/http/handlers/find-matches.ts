@@ -157,7 +157,8 @@ function tenantsLike(db: Db, text: string): SQL {
   )
   return sql`select t.name, max(t.description) as description from (
       select t.name, t.description from ${tenants} t where t.name = ${text}::text
-      union all select e.tenant, null from (${tenantOfEvents(db, sql`${text}::text`)}) e
+      union all select e.tenant, null from unnest(array[${text}::text, lower(${text}::text)]) as n (name),
+        lateral (${tenantOfEvents(db, sql`n.name`)}) e
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
         where ${sql.join(contains, sql` or `)} limit ${maxTenants}::integer)
     ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`
