@@ -1,9 +1,11 @@
-import { Button, type ButtonProps } from '@mantine/core'
+import { Box, Button, type ButtonProps } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import type { Scope } from '../api.ts'
 import { useMay } from '../shell/grant.ts'
 import { Confirm, type Question } from './confirm.tsx'
-import { say, sayProblem } from './toast.ts'
+import form from './form.module.css'
+import { problemText } from './states.tsx'
+import { closeIfOutdated, say, sayProblem } from './toast.ts'
 import { useAction } from './use-action.ts'
 
 interface ActionProps extends ButtonProps {
@@ -20,16 +22,25 @@ interface ActionProps extends ButtonProps {
 export function Action({ children, run, done, scopes, ask, ...button }: ActionProps) {
   const may = useMay()
   const [asking, setAsking] = useState(false)
-  const { mutate, isPending } = useAction({
+  const { mutate, isPending, error, reset } = useAction({
     mutationFn: run,
     onSuccess: () => {
       setAsking(false)
       if (done !== undefined) say(done)
     },
-    onError: sayProblem,
+    onError: asking ? closeIfOutdated(() => setAsking(false)) : sayProblem,
   })
   if (!may(...(scopes ?? ['manage']))) return null
-  const start = (): void => (ask === undefined ? mutate() : setAsking(true))
+  function start(): void {
+    if (ask === undefined) return mutate()
+    reset()
+    setAsking(true)
+  }
+  const problem = asking && error !== null && (
+    <Box component="p" className={form.problem} role="alert" mt="md">
+      {problemText(error)}
+    </Box>
+  )
   return (
     <>
       <Button variant="default" loading={isPending && !asking} onClick={start} {...button}>
@@ -37,7 +48,15 @@ export function Action({ children, run, done, scopes, ask, ...button }: ActionPr
       </Button>
       {ask !== undefined && (
         <Confirm
-          ask={ask}
+          ask={{
+            ...ask,
+            body: (
+              <>
+                {ask.body}
+                {problem}
+              </>
+            ),
+          }}
           opened={asking}
           isPending={isPending}
           onConfirm={() => mutate()}

@@ -1,9 +1,9 @@
 import '@mantine/core/styles/Progress.layer.css'
 import { Button, Progress } from '@mantine/core'
-import { Fragment, useState } from 'react'
-import { queries } from '../api.ts'
+import { useState } from 'react'
+import { Action } from './action.tsx'
 import css from './bulk.module.css'
-import { Confirm, type Question } from './confirm.tsx'
+import type { Question } from './confirm.tsx'
 import { count } from './format.ts'
 import { say, sayProblem } from './toast.ts'
 
@@ -33,7 +33,6 @@ export function Bulk<Id>({
   clear: () => void
 }) {
   const [progress, setProgress] = useState<{ done: number; of: number }>()
-  const [asking, setAsking] = useState<string>()
   if (ids.length === 0 && progress === undefined) return null
   const start = async ({ run, done, size = 1 }: BulkAction<Id>): Promise<void> => {
     setProgress({ done: 0, of: ids.length })
@@ -47,49 +46,29 @@ export function Bulk<Id>({
       onDone: (done) => setProgress({ done, of: ids.length }),
     })
     setProgress(undefined)
+    // the selection stays for a second press
+    if (problems.length > 0 && found === 0) throw problems[0]
     clear()
-    void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[0] !== 'session' })
-    if (problems.length === 0)
-      say(`${done} ${count(found)}${found < ids.length ? ` of ${count(ids.length)}` : ''}.`)
-    else sayProblem(problems[0])
+    say(`${done} ${count(found)}${found < ids.length ? ` of ${count(ids.length)}` : ''}.`)
+    if (problems.length > 0) sayProblem(problems[0])
   }
+  const isBusy = progress !== undefined
   return (
     <div className={css.bar} role="status">
-      {progress === undefined ? (
-        <>
-          <strong>{count(ids.length)} selected</strong>
-          {actions.map((action) => (
-            <Fragment key={action.label}>
-              <Button
-                variant="default"
-                onClick={() => (action.ask === undefined ? void start(action) : setAsking(action.label))}
-              >
-                {action.label}
-              </Button>
-              {action.ask !== undefined && (
-                <Confirm
-                  ask={action.ask}
-                  opened={asking === action.label}
-                  onConfirm={() => {
-                    setAsking(undefined)
-                    void start(action)
-                  }}
-                  close={() => setAsking(undefined)}
-                />
-              )}
-            </Fragment>
-          ))}
-          <Button variant="subtle" onClick={clear}>
-            Clear
-          </Button>
-        </>
+      <strong>
+        {isBusy ? `${count(progress.done)} of ${count(progress.of)}` : `${count(ids.length)} selected`}
+      </strong>
+      {actions.map((action) => (
+        <Action key={action.label} run={() => start(action)} ask={action.ask} disabled={isBusy}>
+          {action.label}
+        </Action>
+      ))}
+      {isBusy ? (
+        <Progress value={(progress.done / progress.of) * 100} aria-label="Progress" />
       ) : (
-        <>
-          <span>
-            {count(progress.done)} of {count(progress.of)}
-          </span>
-          <Progress value={(progress.done / progress.of) * 100} aria-label="Progress" />
-        </>
+        <Button variant="subtle" onClick={clear}>
+          Clear
+        </Button>
       )}
     </div>
   )

@@ -1,3 +1,4 @@
+import { hasCode } from '../api.ts'
 import { problemText } from './states.tsx'
 
 /** Says that something was done. */
@@ -8,6 +9,18 @@ export function say(message: string): void {
 /** Says what went wrong, in the server's words. */
 export function sayProblem(error: unknown): void {
   void show({ message: problemText(error), color: 'red', autoClose: 8_000 })
+}
+
+/**
+ * The `onError` of a dialog whose subject can go away or move on. The page then removes the dialog, which would take the
+ * reason along and look like a success.
+ */
+export function closeIfOutdated(close: () => void): (error: unknown) => void {
+  return (error) => {
+    if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'CONFLICT')) return
+    sayProblem(error)
+    close()
+  }
 }
 
 /** Most visits need none, so it is not loaded before the first. {@link Toasts} shows it. */
