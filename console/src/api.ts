@@ -56,6 +56,8 @@ export function hasCode(error: unknown, code: string): boolean {
 /** A session that has ended shows the login in place of the page, which goes on where it was. */
 function onError(error: unknown): void {
   if (hasCode(error, 'UNAUTHORIZED')) void queries.resetQueries({ queryKey: ['session'] })
+  // somebody may have changed the key, and the menu has to follow
+  if (hasCode(error, 'FORBIDDEN')) void queries.invalidateQueries({ queryKey: ['session'] })
 }
 
 export const queries = new QueryClient({

@@ -3,12 +3,16 @@ import {
   createRoute,
   createRouter,
   lazyRouteComponent,
+  Navigate,
   type ErrorComponentProps,
 } from '@tanstack/react-router'
+import { queries, type Grant } from './api.ts'
 import { basePath } from './base.ts'
 import { fromServer } from './parts/from-server.ts'
 import { Page } from './parts/page.tsx'
 import { Empty, Problem } from './parts/states.tsx'
+import { NoPages } from './shell/no-pages.tsx'
+import { usePlaces } from './shell/places.ts'
 import { Shell } from './shell/shell.tsx'
 
 const root = createRootRoute({ component: Shell })
@@ -39,6 +43,23 @@ function opening(): Promise<void> {
   })
 }
 
+const Overview = lazyPage(() => import('./pages/overview/overview.tsx'), 'OverviewPage')
+
+/** The first page that the session may see. */
+function Home() {
+  const [first] = usePlaces()
+  if (first === undefined) return <NoPages />
+  return first.to === '/' ? <Overview /> : <Navigate to={first.to} replace />
+}
+Home.preload = Overview.preload
+
+/** A key with a stream prefix may only list what begins with that. */
+function withOwnPrefix(search: Record<string, unknown>): { prefix?: string } {
+  const own = queries.getQueryData<Grant>(['session'])?.streamPrefix
+  const given = texts('prefix')(search)
+  return own && !given.prefix?.startsWith(own) ? { prefix: own } : given
+}
+
 const streamPage = () => import('./pages/stream/stream.tsx')
 const webhookPage = () => import('./pages/webhook/webhook.tsx')
 const queuePage = () => import('./pages/queue/queue.tsx')
@@ -47,7 +68,7 @@ const queuePage = () => import('./pages/queue/queue.tsx')
 const routeTree = root.addChildren([
   createRoute({
     ...under('/'),
-    component: lazyPage(() => import('./pages/overview/overview.tsx'), 'OverviewPage'),
+    component: Home,
   }),
   createRoute({
     ...under('/start'),
@@ -55,7 +76,7 @@ const routeTree = root.addChildren([
   }),
   createRoute({
     ...under('/streams'),
-    validateSearch: texts('prefix'),
+    validateSearch: withOwnPrefix,
     component: lazyPage(() => import('./pages/streams/streams.tsx'), 'StreamsPage'),
   }),
   createRoute({

@@ -6,6 +6,8 @@ import type { CallOptions } from './types.ts'
 
 /** What a key or a session can do. */
 export interface Grant {
+  /** The name of the API key, or `root`. Absent for a token, the app's login, and a tenant's key without `manage`. */
+  keyName?: string
   scopes: Scope[]
   /** It can only use these streams; null: it has a `streamPrefix`, or no tenant. */
   streams: string[] | null

@@ -14,6 +14,12 @@ export function useOwnTenant(): string | null {
   return useContext(GrantContext).tenant
 }
 
+/** Whether the session reaches more than one tenant's data, or some streams. */
+export function useSeesAll(): boolean {
+  const { tenant, streamPrefix } = useContext(GrantContext)
+  return tenant === null && streamPrefix === null
+}
+
 /** Asks whether the session has all of these scopes. */
 export function useMay(): (...needed: Scope[]) => boolean {
   const { scopes } = useContext(GrantContext)

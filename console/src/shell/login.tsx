@@ -4,7 +4,7 @@ import { isMillraceError } from 'millrace/errors'
 import { useEffect } from 'react'
 import { client, hasCode, queries } from '../api.ts'
 import { isInApp, logoUrl } from '../base.ts'
-import { sentence } from '../parts/states.tsx'
+import { problemText } from '../parts/states.tsx'
 import css from './login.module.css'
 import { useAction } from '../parts/use-action.ts'
 
@@ -22,11 +22,7 @@ export function Login({ staleLink, refusal }: { staleLink: boolean; refusal: unk
     meta: { ownErrors: true },
   })
   const problem =
-    error === null
-      ? null
-      : hasCode(error, 'UNAUTHORIZED')
-        ? 'This key isn’t valid here.'
-        : sentence(error.message)
+    error === null ? null : hasCode(error, 'UNAUTHORIZED') ? 'This key isn’t valid here.' : problemText(error)
   return (
     <main className={css.login}>
       <h1 className={css.brand}>

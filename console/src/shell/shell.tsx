@@ -1,57 +1,33 @@
 import { ActionIcon, useComputedColorScheme, useMantineColorScheme } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
-import { Link, Outlet, useLocation, type LinkProps } from '@tanstack/react-router'
-import IconBolt from '@tabler/icons-react/icons/IconBolt'
-import IconBuilding from '@tabler/icons-react/icons/IconBuilding'
-import IconCalendarTime from '@tabler/icons-react/icons/IconCalendarTime'
+import { Link, Outlet, useLocation, useNavigate } from '@tanstack/react-router'
 import IconChevronRight from '@tabler/icons-react/icons/IconChevronRight'
-import IconInbox from '@tabler/icons-react/icons/IconInbox'
-import IconKey from '@tabler/icons-react/icons/IconKey'
-import IconLayoutDashboard from '@tabler/icons-react/icons/IconLayoutDashboard'
-import IconLock from '@tabler/icons-react/icons/IconLock'
 import IconLogout from '@tabler/icons-react/icons/IconLogout'
 import IconMenu2 from '@tabler/icons-react/icons/IconMenu2'
 import IconMoon from '@tabler/icons-react/icons/IconMoon'
-import IconPlayerPlay from '@tabler/icons-react/icons/IconPlayerPlay'
-import IconServer from '@tabler/icons-react/icons/IconServer'
-import IconStack2 from '@tabler/icons-react/icons/IconStack2'
 import IconSun from '@tabler/icons-react/icons/IconSun'
-import IconTimeline from '@tabler/icons-react/icons/IconTimeline'
 import { useContext, useState, type ReactNode } from 'react'
-import { client, queries, type Scope } from '../api.ts'
+import { client, queries } from '../api.ts'
 import { logoUrl } from '../base.ts'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
 import { useIsDown } from '../parts/connection.ts'
 import { Hidden } from '../parts/hidden.tsx'
 import { Status, type Tone } from '../parts/status.tsx'
-import { GrantContext, useMay, useOwnTenant } from './grant.ts'
+import { GrantContext, useMay, useSeesAll } from './grant.ts'
+import { Identity } from './identity.tsx'
+import { usePlaces, type Place } from './places.ts'
 import { SearchBox } from './search-box.tsx'
 import { sayProblem } from '../parts/toast.ts'
 import css from './shell.module.css'
 import { useUnused } from './use-unused.ts'
 import { useAction } from '../parts/use-action.ts'
 
-/** The pages, and the scopes that each needs. */
-const places = [
-  { to: '/', label: 'Overview', Icon: IconLayoutDashboard, scopes: ['manage', 'read'] },
-  { to: '/streams', label: 'Streams', Icon: IconTimeline, scopes: ['read'] },
-  { to: '/sources', label: 'Sources', Icon: IconInbox, scopes: ['manage', 'read'] },
-  { to: '/webhooks', label: 'Webhooks', Icon: IconBolt, scopes: ['manage'], isForTenants: true },
-  { to: '/jobs', label: 'Jobs', Icon: IconPlayerPlay, scopes: ['read'] },
-  { to: '/tenants', label: 'Tenants', Icon: IconBuilding, scopes: ['manage'] },
-  { to: '/queues', label: 'Queues', Icon: IconStack2, scopes: ['read'] },
-  { to: '/schedules', label: 'Schedules', Icon: IconCalendarTime, scopes: ['read'] },
-  { to: '/locks', label: 'Locks', Icon: IconLock, scopes: ['read'] },
-  { to: '/workers', label: 'Workers', Icon: IconServer, scopes: ['read'] },
-  { to: '/keys', label: 'API keys', Icon: IconKey, scopes: ['manage'], isForTenants: true },
-] satisfies { to: LinkProps['to']; label: string; Icon: object; scopes: Scope[]; isForTenants?: true }[]
-
 /** The frame around every page. */
 export function Shell() {
   const [open, setOpen] = useState(false)
   const may = useMay()
-  const isBound = useOwnTenant() !== null
-  const shown = places.filter(({ scopes, isForTenants }) => may(...scopes) && (isForTenants || !isBound))
+  const seesAll = useSeesAll()
+  const shown = usePlaces()
   return (
     <div className={css.shell}>
       <a className={css.skip} href="#content">
@@ -72,13 +48,14 @@ export function Shell() {
             <IconMenu2 size={18} />
           </ActionIcon>
         </div>
-        {!isBound && may('manage', 'read') && <SearchBox onSearch={() => setOpen(false)} />}
+        {seesAll && may('manage', 'read') && <SearchBox onSearch={() => setOpen(false)} />}
         <div className={css.nav}>
           <Sections shown={shown} onChoose={() => setOpen(false)} />
-          {!isBound && (
+          {seesAll && shown.length > 0 && (
             <Hidden what="The search and some pages" needs={['manage', 'read']} className={css.hidden} />
           )}
         </div>
+        <Identity />
         <div className={css.foot}>
           <Health />
           <span>
@@ -93,7 +70,7 @@ export function Shell() {
 }
 
 /** The menu's links. Sections with nothing in them share one entry. */
-function Sections({ shown, onChoose }: { shown: typeof places; onChoose: () => void }): ReactNode {
+function Sections({ shown, onChoose }: { shown: Place[]; onChoose: () => void }): ReactNode {
   const current = useLocation({ select: ({ pathname }) => `/${pathname.split('/')[1]}` })
   const unused = useUnused(
     shown.map(({ to }) => to),
@@ -161,9 +138,14 @@ function SchemeSwitch() {
 
 function LogOut() {
   const { appLogin } = useContext(GrantContext)
+  const navigate = useNavigate()
   const { mutate } = useAction({
     mutationFn: () => client.session.end(),
-    onSuccess: () => queries.resetQueries({ queryKey: ['session'] }),
+    async onSuccess() {
+      await queries.resetQueries({ queryKey: ['session'] })
+      // the next key may not see this page
+      void navigate({ to: '/' })
+    },
     onError: sayProblem,
   })
   // only the app can end its own login

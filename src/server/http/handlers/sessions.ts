@@ -40,10 +40,11 @@ export function sessionHandlers(options: AppOptions, gate: Gate): Handlers<typeo
 }
 
 /** Everything except the tenant's secret, and who created a token. */
-function shown({ scopes, streams = null, streamPrefix, tenant, token, isAppLogin }: Grant): object {
+function shown({ keyName, scopes, streams = null, streamPrefix, tenant, token, isAppLogin }: Grant): object {
   const grant = { scopes, streams, streamPrefix, tenant: tenant === null ? null : tenant.name }
   if (isAppLogin) return { ...grant, appLogin: true }
-  if (token === undefined) return grant
+  // the operator may have named a customer's key, and the customer only sees such names in the list of keys
+  if (token === undefined) return tenant === null || scopes.includes('manage') ? { ...grant, keyName } : grant
   const { stream, until, portal } = token
   return { ...grant, stream, expiresAt: new Date(until).toISOString(), ...(portal && { portal }) }
 }

@@ -69,6 +69,7 @@ export const components: Record<string, Schema> = {
   EventType: shownEventType,
   EventTypeInput: eventTypeBody,
   Grant: object({
+    'keyName?': text,
     scopes: list(oneOf(...scopes)),
     streams: orNull(list(text)),
     streamPrefix: orNull(text),

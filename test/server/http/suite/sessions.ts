@@ -6,6 +6,7 @@ import { freshName, type Api } from './target.ts'
 /** What a browser sends along with a request of a page that came from the server itself. */
 const ownPage = { 'sec-fetch-site': 'same-origin' }
 const everything = {
+  keyName: 'root',
   scopes: ['publish', 'read', 'work', 'manage'],
   streams: null,
   streamPrefix: null,
@@ -57,7 +58,7 @@ export function sessionSuite(api: Api): void {
         201,
       )
       const { cookie } = await sessionOf({ key: key.key })
-      const grant = { scopes: ['read'], streams: null, streamPrefix: null, tenant: null }
+      const grant = { keyName: input.name, scopes: ['read'], streams: null, streamPrefix: null, tenant: null }
       expect(await expectJson(await send('GET', '/v1/session', { cookie }), 200)).toEqual(grant)
       await expectProblem(
         await send('POST', '/v1/keys', { cookie, ...ownPage }, { name: 'x', scopes: [] }),
