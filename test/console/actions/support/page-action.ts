@@ -18,6 +18,8 @@ export interface Arranged {
   press: Locator
   /** What the page shows only once it has worked. */
   done: Locator
+  /** What a form says beside a field if it refuses. Other refusals are alerts. */
+  refused?: Locator
   /** How often it has happened, as the server has it. */
   times(): Promise<number>
   /** Somebody else changes the subject, or takes the name of what is to be added. Returns the assertion that their change stands. */

@@ -49,18 +49,20 @@ export const trials: Record<string, (action: Arranged) => Promise<void>> = {
   },
 
   async 'with a lost response and a second press'({ page, press, done, times }) {
-    const thaw = await freeze(page)
+    let thaw: (() => void) | undefined
     let isLost = false
     await page.route('**/v1/**', async (route) => {
       if (isLost || !isWrite(route.request())) return route.fallback()
       isLost = true
+      // not earlier, because an action may read before it writes
+      thaw = await freeze(page)
       await route.fetch()
       await route.abort()
     })
     await press.click()
     await noAnswer(page).waitFor()
     expect(await done.count()).toBe(0)
-    await pressAndThaw(page, press, thaw)
+    await pressAndThaw(page, press, thaw!)
     await done.first().waitFor()
     await settled(page)
     await expect.poll(times, patiently).toBe(1)
@@ -72,7 +74,7 @@ export const trials: Record<string, (action: Arranged) => Promise<void>> = {
 }
 
 async function afterOthers(
-  { page, press, done, times }: Arranged,
+  { page, press, done, refused = done, times }: Arranged,
   act: Arranged['othersChange'],
 ): Promise<void> {
   const thaw = await freeze(page)
@@ -80,6 +82,7 @@ async function afterOthers(
   await pressAndThaw(page, press, thaw)
   // it says that it has worked, or why not
   await done
+    .or(refused)
     .or(page.getByRole('alert'))
     .or(page.getByText(/Not here|no longer exists/))
     .first()
