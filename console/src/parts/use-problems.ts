@@ -1,28 +1,37 @@
 import { isMillraceError } from 'millrace/errors'
-import { useEffect } from 'react'
+import { useEffect, useLayoutEffect, useState } from 'react'
 import { problemText, sentence } from './states.tsx'
 
 /**
  * Returns a form's error by the field that it names, and moves the focus there. `rest` is an error that belongs to none
- * of the given fields.
+ * of the given fields, or to one that the form doesn't show.
  */
 export function useProblems(error: unknown, fields: readonly string[]) {
   const path = isMillraceError(error) ? String(error.details.field ?? '') : ''
   const message = error instanceof Error ? error.message : ''
+  const [unseen, setUnseen] = useState<unknown>()
   // it may name a part of the field, such as `types[2]`
-  const field = fields.find((name) => path.startsWith(name) && /^(?:[.[/]|$)/.test(path.slice(name.length)))
+  const named = fields.find((name) => path.startsWith(name) && /^(?:[.[/]|$)/.test(path.slice(name.length)))
+  const field = error === unseen ? undefined : named
+  // beside the field, its own name says nothing
+  const beside = sentence(message.startsWith(`${field} `) ? message.slice(`${field} `.length) : message)
+  useLayoutEffect(() => {
+    if (field !== undefined && !isInForm(beside)) setUnseen(error)
+  }, [error, field, beside])
   useEffect(() => {
     if (error === null) return
     const problem = document.querySelector<HTMLElement>('form :is([aria-invalid=true], [role=alert])')
     problem?.scrollIntoView({ block: 'center' })
     problem?.focus()
-  }, [error])
+  }, [error, field])
   return {
-    at(name: string): string | null {
-      if (name !== field) return null
-      // beside the field, its own name says nothing
-      return sentence(message.startsWith(`${name} `) ? message.slice(name.length + 1) : message)
-    },
+    at: (name: string): string | null => (name === field ? beside : null),
     rest: field === undefined && message !== '' ? problemText(error) : null,
   }
+}
+
+/** `innerText` leaves out what is hidden or folded away. */
+function isInForm(text: string): boolean {
+  const bare = (words: string): string => words.replace(/\s/g, '')
+  return [...document.forms].some((form) => bare(form.innerText).includes(bare(text)))
 }
