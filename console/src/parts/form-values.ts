@@ -17,7 +17,8 @@ export function formValues(given: FormData) {
     duration(name: string): number | null {
       if (text(name) === '') return null
       const ms = parseDays(text(name))
-      if (!Number.isFinite(ms)) throw invalidInput(name, 'must be a number, or a time such as 12 h or 30 min')
+      if (!Number.isFinite(ms))
+        throw invalidInput(name, 'must be a number of days, or a time such as 12 hours or 2 weeks')
       return ms
     },
     /** Null: the field is empty. @throws INVALID_INPUT */

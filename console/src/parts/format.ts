@@ -64,10 +64,20 @@ export function daysText(ms: number | null): string {
   return ms === null ? '' : exactSpan(ms).replace(/,| d$/g, '')
 }
 
-/** The milliseconds of a {@link daysText}; NaN: it is something else. */
+const unitWords = [
+  [/^(?:y|years?)$/, 365 * 86_400_000],
+  [/^(?:w|weeks?)$/, 7 * 86_400_000],
+  [/^(?:d|days?)?$/, 86_400_000],
+  [/^(?:h|hrs?|hours?)$/, 3_600_000],
+  [/^(?:mins?|minutes?)$/, 60_000],
+  [/^(?:s|secs?|seconds?)$/, 1_000],
+  [/^ms$/, 1],
+] as const
+
+/** The milliseconds of a {@link daysText}, or of a time such as `30 days`; NaN: it is something else. */
 export function parseDays(text: string): number {
-  const [, amount, unit = 'd'] = /^([\d.]+) *(d|h|min|s|ms)?$/.exec(text) ?? []
-  return Math.round(Number(amount) * (units.find(([name]) => name === unit)?.[1] ?? 1))
+  const [, amount, unit = ''] = /^([\d.]+)\s*([a-z]*)$/.exec(text.toLowerCase()) ?? []
+  return Math.round(Number(amount) * (unitWords.find(([words]) => words.test(unit))?.[1] ?? NaN))
 }
 
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' })
