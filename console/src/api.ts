@@ -44,6 +44,7 @@ export type QueueStats = Answer<Queue['stats']>
 export type DeadLetter = Answer<Queue['deadLetters']>['dead'][number]
 export type WaitingMessage = Answer<Queue['peek']>[number]
 export type Tenant = Answer<typeof client.tenants.get>
+export type EventCount = Answer<typeof client.tenants.previewErasure>
 export type EventType = Answer<typeof client.eventTypes.list>[number]
 export type ListedWorker = Answer<typeof client.workers>[number]
 export type Schedule = Answer<typeof client.schedules.get>
@@ -51,6 +52,11 @@ export type Schedule = Answer<typeof client.schedules.get>
 /** Whether a failure has this code. */
 export function hasCode(error: unknown, code: string): boolean {
   return isMillraceError(error) && error.code === code
+}
+
+/** What a request returns; null: its subject isn't there. */
+export function unlessMissing<Result>(request: Promise<Result>): Promise<Result | null> {
+  return request.catch((error: unknown) => (hasCode(error, 'NOT_FOUND') ? null : Promise.reject(error)))
 }
 
 /** A session that has ended shows the login in place of the page, which goes on where it was. */

@@ -1,8 +1,8 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { client, type Overview } from '../api.ts'
-import { Action } from './action.tsx'
+import type { Overview } from '../api.ts'
 import { Advice } from './advice.tsx'
+import { DeleteConsumer } from './delete-consumer.tsx'
 import { Notice } from './notice.tsx'
 import css from './reader-problems.module.css'
 import { TenantLink } from './tenant-link.tsx'
@@ -57,7 +57,7 @@ function Line({ stream, kind, name, tenant, problem, isManaged, summary, advice 
         {summary}.
       </p>
       <Advice text={advice} />
-      {kind === 'consumer' && !isManaged && problem !== 'missed' && (
+      {kind === 'consumer' && tenant === null && !isManaged && problem !== 'missed' && (
         <DeleteConsumer stream={stream} name={name} />
       )}
     </li>
@@ -78,25 +78,5 @@ export function ReaderLink(
     <Link to="/webhooks/$id" params={{ id: name }}>
       {label}
     </Link>
-  )
-}
-
-/** A button that asks first. */
-export function DeleteConsumer({ stream, name }: Record<'stream' | 'name', string>): ReactNode {
-  return (
-    <Action
-      size="compact-sm"
-      aria-label={`Delete the consumer ${name}`}
-      run={() => client.stream(stream).consumer(name).delete()}
-      done={`Deleted ${name}.`}
-      ask={{
-        title: `Delete the consumer ${name}?`,
-        body: 'Its offset is forgotten, and retention no longer waits for it. If it runs again, it begins with the oldest event that is left.',
-        confirm: 'Delete consumer',
-        danger: true,
-      }}
-    >
-      Delete
-    </Action>
   )
 }

@@ -4,7 +4,7 @@ import { Button, Checkbox, Group, Progress, Stack } from '@mantine/core'
 import { Link } from '@tanstack/react-router'
 import { isMillraceError } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
-import { client, type StreamInfo } from '../../api.ts'
+import { client, hasCode, type StreamInfo } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Confirm, type Question } from '../../parts/confirm.tsx'
 import { count } from '../../parts/format.ts'
@@ -110,11 +110,10 @@ export function ConsumerFailure(
             // a question about one event must not turn into one about the next
             key={offset}
             size="compact-sm"
-            run={() => consumer.save(offset, { from })}
-            done={`Skipped event ${offset}.`}
+            run={async () => say(await skip({ stream, name }, offset, from))}
             ask={{
               title: `Skip event ${offset}?`,
-              body: `The consumer ${name} goes on without this event, so its tables will lack it. The event stays in the stream, and a rebuild meets it again.`,
+              body: `The consumer ${name} goes on without this one event, so its tables will lack it. The event stays in the stream, and a rebuild meets it again.`,
               confirm: 'Skip event',
               danger: true,
             }}
@@ -125,6 +124,18 @@ export function ConsumerFailure(
       </Group>
     </Notice>
   )
+}
+
+/** Returns what to say. An earlier press may have skipped it, or a retry may have worked. */
+async function skip({ stream, name }: Named, offset: number, from: number): Promise<string> {
+  const consumer = client.stream(stream).consumer(name)
+  try {
+    await consumer.save(offset, { from })
+    return `Skipped event ${offset}.`
+  } catch (error) {
+    if (!hasCode(error, 'CONFLICT') || (await consumer.offset()) < offset) throw error
+    return `${name} is already past event ${offset}.`
+  }
 }
 
 /** Asks first, and again if the start of the stream is gone. */

@@ -29,7 +29,8 @@ export interface EventList {
 }
 
 type Change =
-  | { kind: 'page'; events: StoredEvent[]; next: number | null }
+  | { kind: 'page'; events: StoredEvent[]; next: number | null; before?: number }
+  | { kind: 'anew'; events: StoredEvent[]; next: number | null; before: number }
   | { kind: 'live'; events: StoredEvent[]; hold: boolean }
   | { kind: 'show' | 'clear' }
   | { kind: 'erased'; offset: number }
@@ -53,7 +54,13 @@ function change(list: EventList, action: Change): EventList {
     case 'connected':
       return { ...list, isLive: action.isLive }
     case 'page':
+      // the list's end was fetched anew meanwhile
+      if (action.before !== list.next) return list
       return { ...list, events: [...list.events, ...action.events], next: action.next, error: null }
+    case 'anew': {
+      const newer = list.events.filter(({ offset }) => offset >= action.before)
+      return { ...list, events: [...newer, ...action.events], next: action.next }
+    }
     case 'erased': {
       const isLeft = ({ offset }: StoredEvent): boolean => offset !== action.offset
       return { ...list, events: list.events.filter(isLeft), waiting: list.waiting.filter(isLeft) }
@@ -97,27 +104,32 @@ export function useEventList(filter: EventFilter, isRead: () => boolean) {
     return () => stop.abort()
     // oxlint-disable-next-line react/exhaustive-deps -- the parts of the filter, not the object
   }, [stream, types, key, search, tenant, before])
+  const fetchPage = (before: number, limit: number, signal?: AbortSignal) =>
+    client
+      .stream(stream)
+      .search({ types: filter.types, key, search, ...tenantFilter(tenant), before, limit, signal })
   const more = async (): Promise<void> => {
     if (fetching.current || typeof list.next !== 'number') return
     fetching.current = true
     try {
-      const range = {
-        types: filter.types,
-        key,
-        search,
-        ...tenantFilter(tenant),
-        before: list.next,
-        limit: pageSize,
-      }
-      dispatch({ kind: 'page', ...(await client.stream(stream).search(range)) })
+      dispatch({ kind: 'page', before: list.next, ...(await fetchPage(list.next, pageSize)) })
     } catch (error) {
       dispatch({ kind: 'failed', error })
     } finally {
       fetching.current = false
     }
   }
+  /** If some of these events were deleted, older ones may be too, so the list is fetched anew from there. */
+  const recheck = async (shown: readonly StoredEvent[], signal: AbortSignal): Promise<void> => {
+    if (shown[0] === undefined) return
+    const before = shown[0].offset + 1
+    const page = await fetchPage(before, Math.min(shown.length, pageSize), signal)
+    const left = new Set(page.events.map(({ offset }) => offset))
+    if (shown.some(({ offset }) => offset >= (page.next ?? 0) && !left.has(offset)))
+      dispatch({ kind: 'anew', before, ...page })
+  }
   const remove = (offset: number): void => dispatch({ kind: 'erased', offset })
-  return { list, more, remove, show: () => dispatch({ kind: 'show' }) }
+  return { list, more, recheck, remove, show: () => dispatch({ kind: 'show' }) }
 }
 
 interface Following {

@@ -1,3 +1,4 @@
+import { useQuery } from '@tanstack/react-query'
 import { useVirtualizer } from '@tanstack/react-virtual'
 import { useEffect, type KeyboardEvent, type RefObject } from 'react'
 import type { StoredEvent } from '../../api.ts'
@@ -16,10 +17,12 @@ interface Rows {
   current: string | undefined
   open: (offset: number) => void
   more: () => void
+  /** Removes those of these events that were deleted. */
+  recheck: (shown: readonly StoredEvent[], signal: AbortSignal) => Promise<void>
 }
 
 /** Only the rows that can be seen are there, however many events were fetched. */
-export function EventRows({ list: { events, next }, scroller, current, open, more }: Rows) {
+export function EventRows({ list: { events, next }, scroller, current, open, more, recheck }: Rows) {
   const rows = useVirtualizer({
     count: events.length,
     getScrollElement: () => scroller.current,
@@ -29,6 +32,14 @@ export function EventRows({ list: { events, next }, scroller, current, open, mor
   })
   const shown = rows.getVirtualItems()
   const last = shown.at(-1)?.index ?? 0
+  useQuery({
+    queryKey: ['shown events'],
+    queryFn: ({ signal }) => recheck(events.slice(shown[0]?.index, last + 1), signal).then(() => null),
+    // they have just been fetched
+    initialData: null,
+    refetchInterval: 10_000,
+    gcTime: 0,
+  })
   useEffect(() => {
     if (typeof next === 'number' && last > events.length - 30) more()
     // oxlint-disable-next-line react/exhaustive-deps -- `more` is another one each time

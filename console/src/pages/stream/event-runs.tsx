@@ -6,12 +6,12 @@ import { linkToRun } from '../../parts/link-to-run.ts'
 import { More } from '../../parts/more.tsx'
 import { RunState } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
-import { useOwnTenant } from '../../shell/grant.ts'
+import { useSeesAll } from '../../shell/grant.ts'
 import css from './event-deliveries.module.css'
 
 /** The runs that an event has started. */
 export function EventRuns({ stream, offset }: { stream: string; offset: number }): ReactNode {
-  const isOperator = useOwnTenant() === null
+  const isOperator = useSeesAll()
   const runs = useInfiniteQuery({
     queryKey: ['event', stream, offset, 'runs'],
     queryFn: ({ pageParam, signal }) => client.runs({ stream, offset, cursor: pageParam, signal }),

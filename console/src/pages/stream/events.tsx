@@ -26,7 +26,10 @@ export function Events({ stream }: { stream: string }) {
     types: type?.split(/[\s,]+/),
     before: offsetOf(before),
   }
-  const { list, more, show, remove } = useEventList(filter, () => (scroller.current?.scrollTop ?? 0) > 0)
+  const { list, more, recheck, show, remove } = useEventList(
+    filter,
+    () => (scroller.current?.scrollTop ?? 0) > 0,
+  )
   const isFiltered = [type, key, search, tenant, before].some((part) => part !== undefined)
   const open = (offset: number | undefined): void =>
     void navigate({
@@ -58,7 +61,14 @@ export function Events({ stream }: { stream: string }) {
             </Button>
           )}
           {list.events.length > 0 ? (
-            <EventRows list={list} scroller={scroller} current={event} open={open} more={() => void more()} />
+            <EventRows
+              list={list}
+              scroller={scroller}
+              current={event}
+              open={open}
+              more={() => void more()}
+              recheck={recheck}
+            />
           ) : list.error !== null ? (
             <Problem error={list.error} />
           ) : list.next === undefined ? (
@@ -108,11 +118,16 @@ function Nothing(props: { stream: string; isFiltered: boolean; lookFurther: (() 
           </Button>
         }
       >
-        New events that match show up here.
+        The data of events isn’t searched. New events that match show up here.
       </Empty>
     )
   }
-  if (isFiltered) return <Empty title="No matching events">New events that match show up here.</Empty>
+  if (isFiltered)
+    return (
+      <Empty title="No matching events">
+        The data of events isn’t searched. New events that match show up here.
+      </Empty>
+    )
   return (
     <Empty title="No events yet" actions={<PublishButton stream={stream} />}>
       They show up here as soon as they are published.

@@ -15,6 +15,7 @@ import { useMay } from '../../shell/grant.ts'
 import { EventDeliveries } from './event-deliveries.tsx'
 import { EventRuns } from './event-runs.tsx'
 import css from './events.module.css'
+import { useStreamRights } from './stream-rights.ts'
 
 /** One event, to the byte. */
 export function Inspector(props: {
@@ -24,6 +25,7 @@ export function Inspector(props: {
   onErased: () => void
 }) {
   const { stream, offset, close, onErased } = props
+  const { mayManage } = useStreamRights(stream)
   const queries = useQueryClient()
   const event = useQuery({
     queryKey: ['event', stream, offset],
@@ -33,8 +35,8 @@ export function Inspector(props: {
         .read({ after: Math.max(0, offset - 1), limit: 1, signal })
       return events.find((found) => found.offset === offset) ?? null
     },
-    refetchInterval: false,
-    staleTime: Infinity,
+    // it never changes, but somebody may erase it
+    refetchInterval: 10_000,
   })
   return (
     <aside
@@ -64,7 +66,7 @@ export function Inspector(props: {
           }
         </Answer>
         {/* also for an event that is gone, because its copies may be left */}
-        {event.isSuccess && (
+        {mayManage && event.data !== undefined && (
           <div>
             <Action
               run={async () => {

@@ -8,9 +8,10 @@ import form from '../../parts/form.module.css'
 import { count } from '../../parts/format.ts'
 import { say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
-import { useMay } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
+import { useStreamRights } from './stream-rights.ts'
 
 interface Place {
   stream?: string | undefined
@@ -21,7 +22,8 @@ interface Place {
 export function PublishButton(place: Place) {
   const may = useMay()
   const [open, setOpen] = useState(false)
-  if (!may('publish')) return null
+  const { mayPublish } = useStreamRights(place.stream ?? '')
+  if (!(place.stream === undefined ? may('publish') : mayPublish)) return null
   return (
     <>
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
@@ -35,6 +37,8 @@ export function PublishButton(place: Place) {
 }
 
 function PublishForm({ stream, tenant, close }: Place & { close: () => void }) {
+  const may = useMay()
+  const ownTenant = useOwnTenant()
   const navigate = useNavigate()
   const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => {
@@ -49,7 +53,8 @@ function PublishForm({ stream, tenant, close }: Place & { close: () => void }) {
     onSuccess({ to, offset }) {
       say(`Published at offset ${count(offset)}.`)
       close()
-      if (stream === undefined) void navigate({ to: '/streams/$stream', params: { stream: to } })
+      if (stream === undefined && ownTenant === null && may('read'))
+        void navigate({ to: '/streams/$stream', params: { stream: to } })
     },
   })
   const problems = useProblems(error, ['stream', 'type', 'key', 'tenant', 'data'])
@@ -85,7 +90,8 @@ function PublishForm({ stream, tenant, close }: Place & { close: () => void }) {
           name="tenant"
           label="Tenant"
           description="The customer it belongs to"
-          defaultValue={tenant ?? ''}
+          defaultValue={ownTenant ?? tenant ?? ''}
+          readOnly={ownTenant !== null}
           error={problems.at('tenant')}
         />
       </div>

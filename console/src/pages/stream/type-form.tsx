@@ -1,12 +1,15 @@
 import { Button, Checkbox, Select, Stack, Textarea, TextInput } from '@mantine/core'
-import { client, type EventType } from '../../api.ts'
+import { MillraceError } from 'millrace/errors'
+import { client, unlessMissing, type EventType } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
 import { formValues } from '../../parts/form-values.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
-import { useMay } from '../../shell/grant.ts'
+import { useAddition } from '../../parts/use-addition.ts'
+import { useEdits } from '../../parts/use-edits.ts'
 import { RecentCheck } from './recent-check.tsx'
+import { useStreamRights } from './stream-rights.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
 
@@ -27,18 +30,15 @@ export function TypeForm(props: { stream: string; of: EventType | 'new' | undefi
 
 function Fields(props: { stream: string; of: EventType | undefined; close: () => void }) {
   const { stream, of, close } = props
-  const may = useMay()
+  const { mayDescribe } = useStreamRights(stream)
+  const edits = useEdits(of, readType)
+  const add = useAddition()
   const { mutate, isPending, error } = useAction({
-    mutationFn: async (given: FormData) => {
-      const { text, json } = formValues(given)
-      await client.eventTypes.set(stream, of?.type ?? text('type'), {
-        description: text('description'),
-        example: json('example'),
-        schema: json('schema') as EventType['schema'],
-        version: text('version') || null,
-        deprecated: given.has('deprecated'),
-        onMismatch: text('onMismatch') === 'report' ? 'report' : 'refuse',
-      })
+    mutationFn(given: FormData) {
+      if (of !== undefined) return changeType(stream, of.type, edits.changesOf(given))
+      const [name, values] = [formValues(given).text('type'), readType(given)]
+      const put = () => client.eventTypes.set(stream, name, values)
+      return add({ field: 'type', name, values, find: () => findType(stream, name), put })
     },
     onSuccess() {
       say('Saved.')
@@ -54,7 +54,7 @@ function Fields(props: { stream: string; of: EventType | undefined; close: () =>
         mutate(new FormData(event.currentTarget))
       }}
     >
-      <fieldset disabled={!may('manage')} style={{ display: 'contents' }}>
+      <fieldset ref={edits.ref} disabled={!mayDescribe} style={{ display: 'contents' }}>
         <Stack gap="md">
           {of?.schema != null && <RecentCheck stream={stream} type={of.type} />}
           {of === undefined && (
@@ -125,24 +125,52 @@ function Fields(props: { stream: string; of: EventType | undefined; close: () =>
               {problems.rest}
             </p>
           )}
-          <div className={form.end}>
-            {of !== undefined && (
-              <Action
-                run={async () => {
-                  await client.eventTypes.remove(stream, of.type)
-                  close()
-                }}
-                done="Removed. Events of this type are no longer checked."
-              >
-                Remove this type
-              </Action>
-            )}
-            <Button type="submit" loading={isPending}>
-              Save
-            </Button>
-          </div>
+          {mayDescribe && (
+            <div className={form.end}>
+              {of !== undefined && (
+                <Action
+                  run={async () => {
+                    await unlessMissing(client.eventTypes.remove(stream, of.type))
+                    close()
+                  }}
+                  done="Removed. Events of this type are no longer checked."
+                >
+                  Remove this type
+                </Action>
+              )}
+              <Button type="submit" loading={isPending}>
+                Save
+              </Button>
+            </div>
+          )}
         </Stack>
       </fieldset>
     </form>
   )
+}
+
+type TypeValues = Omit<EventType, 'type' | 'updatedAt'>
+
+function readType(given: FormData): TypeValues {
+  const { text, json } = formValues(given)
+  return {
+    description: text('description'),
+    example: json('example'),
+    schema: json('schema') as EventType['schema'],
+    version: text('version') || null,
+    deprecated: given.has('deprecated'),
+    onMismatch: text('onMismatch') === 'report' ? 'report' : 'refuse',
+  }
+}
+
+async function findType(stream: string, name: string): Promise<EventType | undefined> {
+  return (await client.eventTypes.list(stream)).find(({ type }) => type === name)
+}
+
+/** The API replaces the whole type, so the changes go over what it is now. */
+async function changeType(stream: string, name: string, changes: Partial<TypeValues>): Promise<void> {
+  const found = await findType(stream, name)
+  if (found === undefined) throw new MillraceError('NOT_FOUND', 'this type no longer exists')
+  const { type, updatedAt: _, ...values } = found
+  await client.eventTypes.set(stream, type, { ...values, ...changes })
 }

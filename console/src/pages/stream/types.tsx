@@ -8,27 +8,28 @@ import { Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import table from '../../parts/table.module.css'
-import { useMay } from '../../shell/grant.ts'
+import { stillTrue } from '../../parts/still-true.ts'
 import { RecentCheck } from './recent-check.tsx'
+import { useStreamRights } from './stream-rights.ts'
 import css from './types.module.css'
 import { TypeForm } from './type-form.tsx'
 
 /** The catalogue of a stream: what its events mean, and what their data has to match. */
 export function Types({ stream }: { stream: string }) {
-  const may = useMay()
+  const { mayDescribe } = useStreamRights(stream)
   const [edited, edit] = useState<EventType | 'new'>()
   const types = useQuery({
     queryKey: ['stream', stream, 'types'],
     queryFn: ({ signal }) => client.eventTypes.list(stream, { signal }),
   })
-  const add = may('manage') && (
+  const add = mayDescribe && (
     <Button variant="default" leftSection={<IconPlus size={15} />} onClick={() => edit('new')}>
       Describe a type
     </Button>
   )
   return (
     <>
-      <Panel title="Event types" actions={types.data?.length ? add : undefined}>
+      <Panel title="Event types" actions={stillTrue(types)?.length ? add : undefined}>
         <Answer query={types}>
           {(found) =>
             found.length > 0 ? (

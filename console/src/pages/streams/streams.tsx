@@ -11,6 +11,7 @@ import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import { PublishButton } from '../stream/publish.tsx'
+import { isOwnStream } from '../stream/stream-rights.ts'
 
 const route = getRouteApi('/streams')
 
@@ -79,7 +80,7 @@ function List({ streams }: { streams: Summary[] }) {
               <Link className={table.main} to="/streams/$stream" params={{ stream: name }}>
                 {name}
               </Link>
-              {name.startsWith('millrace.') && <span className={table.quiet}> by Millrace itself</span>}
+              {isOwnStream(name) && <span className={table.quiet}> by Millrace itself</span>}
               {agents && <span className={table.quiet}> open to AI agents</span>}
             </td>
             <td className={table.number}>
