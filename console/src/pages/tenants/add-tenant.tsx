@@ -1,11 +1,13 @@
 import { Button, TextInput } from '@mantine/core'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
-import { client } from '../../api.ts'
+import { client, unlessMissing } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
+import { formValues } from '../../parts/form-values.ts'
+import { useAddition } from '../../parts/use-addition.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
-import { useMay } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
 
@@ -13,24 +15,29 @@ import { Dialog } from '../../parts/dialog.tsx'
 export function AddTenant() {
   const may = useMay()
   const [open, setOpen] = useState(false)
-  const { mutate, isPending, error } = useAction({
-    mutationFn: (given: FormData) => {
-      const text = (name: string): string => String(given.get(name)).trim()
-      return client.tenants.put(text('tenant'), { description: text('description') || null })
+  const ownTenant = useOwnTenant()
+  const add = useAddition()
+  const { mutate, isPending, error, reset } = useAction({
+    async mutationFn(given: FormData) {
+      const { text } = formValues(given)
+      const [name, values] = [text('tenant'), { description: text('description') || null }]
+      const find = () => unlessMissing(client.tenants.get(name))
+      await add({ field: 'tenant', name, values, find, put: () => client.tenants.put(name, values) })
+      return name
     },
-    onSuccess({ name }) {
+    onSuccess(name) {
       say(`Added ${name}.`)
       setOpen(false)
     },
   })
   const problems = useProblems(error, ['tenant', 'description'])
-  if (!may('manage')) return null
+  if (!may('manage') || ownTenant !== null) return null
   return (
     <>
       <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
         Add tenant
       </Button>
-      <Dialog opened={open} onClose={() => setOpen(false)} title="Add a tenant">
+      <Dialog opened={open} onClose={() => setOpen(false)} onExitTransitionEnd={reset} title="Add a tenant">
         <DialogForm label="Add" submit={mutate} isPending={isPending} problem={problems.rest}>
           <TextInput
             name="tenant"

@@ -7,48 +7,67 @@ import { say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
+import { useEdits } from '../../parts/use-edits.ts'
+import { findTenant } from './find-tenant.ts'
 
-/** Changes a customer's description and limit. `tenant` is null if it isn't registered yet. */
-export function EditTenant({ name, tenant }: { name: string; tenant: Tenant | null }): ReactNode {
+interface Props {
+  name: string
+  /** Null: it isn't registered yet. */
+  tenant: Tenant | null
+}
+
+/** Changes a customer's description and limit. */
+export function EditTenant(props: Props): ReactNode {
   const [open, setOpen] = useState(false)
-  const { mutate, isPending, error, reset } = useAction({
-    async mutationFn(given: FormData) {
-      const { text, number } = formValues(given)
-      await client.tenants.put(name, {
-        description: text('description') || null,
-        maxWebhooks: number('maxWebhooks'),
-      })
-    },
-    onSuccess() {
-      say('Saved.')
-      setOpen(false)
-    },
-  })
-  const problems = useProblems(error, ['description', 'maxWebhooks'])
   return (
     <>
       <Button variant="default" onClick={() => setOpen(true)}>
         Edit
       </Button>
-      <Dialog opened={open} onClose={() => setOpen(false)} onExitTransitionEnd={reset} title={`Edit ${name}`}>
-        <DialogForm label="Save" submit={mutate} isPending={isPending} problem={problems.rest}>
-          <TextInput
-            name="description"
-            label="Description"
-            defaultValue={tenant?.description ?? ''}
-            error={problems.at('description')}
-            data-autofocus
-          />
-          <TextInput
-            name="maxWebhooks"
-            label="Limit of webhooks"
-            description="It binds the tenant’s portal links and keys, but not you. Lowering it removes nothing. Empty: 500 on each stream"
-            inputMode="numeric"
-            defaultValue={tenant?.maxWebhooks ?? ''}
-            error={problems.at('maxWebhooks')}
-          />
-        </DialogForm>
+      <Dialog opened={open} onClose={() => setOpen(false)} title={`Edit ${props.name}`}>
+        <Fields {...props} close={() => setOpen(false)} />
       </Dialog>
     </>
+  )
+}
+
+function readTenant(given: FormData): Pick<Tenant, 'description' | 'maxWebhooks'> {
+  const { text, number } = formValues(given)
+  return { description: text('description') || null, maxWebhooks: number('maxWebhooks') }
+}
+
+function Fields({ name, tenant, close }: Props & { close: () => void }): ReactNode {
+  const edits = useEdits(tenant, readTenant)
+  const { mutate, isPending, error } = useAction({
+    async mutationFn(given: FormData) {
+      const changes = edits.changesOf(given)
+      await findTenant(name)
+      await client.tenants.put(name, changes)
+    },
+    onSuccess() {
+      say('Saved.')
+      close()
+    },
+  })
+  const problems = useProblems(error, ['description', 'maxWebhooks'])
+  return (
+    <DialogForm label="Save" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
+      <input type="hidden" ref={edits.ref} />
+      <TextInput
+        name="description"
+        label="Description"
+        defaultValue={edits.shown?.description ?? ''}
+        error={problems.at('description')}
+        data-autofocus
+      />
+      <TextInput
+        name="maxWebhooks"
+        label="Limit of webhooks"
+        description="It binds the tenant’s portal links and keys, but not you. Lowering it removes nothing. Empty: 500 on each stream"
+        inputMode="numeric"
+        defaultValue={edits.shown?.maxWebhooks ?? ''}
+        error={problems.at('maxWebhooks')}
+      />
+    </DialogForm>
   )
 }

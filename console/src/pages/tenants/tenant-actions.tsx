@@ -1,9 +1,12 @@
-import type { ButtonProps } from '@mantine/core'
+import { Button, type ButtonProps } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import type { ComponentProps, ReactNode } from 'react'
-import { client } from '../../api.ts'
+import { client, unlessMissing } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { say } from '../../parts/toast.ts'
+import { useCountFirst } from '../../parts/use-count-first.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
+import { findTenant } from './find-tenant.ts'
 
 /** Keys that are bound to a tenant can't change tenants, not even their own. */
 function TenantAction(props: ComponentProps<typeof Action>) {
@@ -26,7 +29,7 @@ export function Suspension({
   return (
     <TenantAction
       size={size}
-      run={() => client.tenants.suspend(name)}
+      run={() => findTenant(name).then(() => client.tenants.suspend(name))}
       done={`${name} is suspended.`}
       ask={{
         title: `Suspend ${name}?`,
@@ -69,23 +72,33 @@ export function LinkRevocation({ name }: { name: string }): ReactNode {
 }
 
 /** Deletes all that is stored of a customer. */
-export function Erasure({ name }: { name: string }) {
+export function Erasure({ name }: { name: string }): ReactNode {
   const navigate = useNavigate()
+  const { start, isPending, dialog } = useCountFirst({
+    count(_, isConfirmed) {
+      const counting = client.tenants.previewErasure(name)
+      // an earlier press, whose answer was lost, may have erased it
+      return isConfirmed ? unlessMissing(counting) : counting
+    },
+    ask: (events) => ({
+      title: `Erase ${name}?`,
+      body: `This deletes ${events} of this customer, in all streams. It also deletes its runs, webhooks, sources and API keys. It cannot be undone.`,
+      confirm: 'Erase',
+      danger: true,
+    }),
+    async run() {
+      const { done, warning } = await client.tenants.erase(name)
+      if (warning === undefined) say(`${name} ${done ? 'was' : 'is being'} erased.`)
+      else say(`Nothing was left to erase: the tenant ${name} no longer exists.`)
+      await navigate({ to: '/tenants' })
+    },
+  })
   return (
-    <TenantAction
-      run={async () => {
-        await client.tenants.erase(name)
-        await navigate({ to: '/tenants' })
-      }}
-      done={`${name} is being erased.`}
-      ask={{
-        title: `Erase ${name}?`,
-        body: 'This deletes the events of this customer in all streams, its runs, its webhooks and its API keys. It cannot be undone.',
-        confirm: 'Erase',
-        danger: true,
-      }}
-    >
-      Erase tenant
-    </TenantAction>
+    <>
+      <Button variant="default" loading={isPending} onClick={() => start()}>
+        Erase tenant
+      </Button>
+      {dialog}
+    </>
   )
 }

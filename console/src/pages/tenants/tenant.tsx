@@ -10,13 +10,15 @@ import { LeftOut } from '../../parts/left-out.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { useFailure } from '../../parts/recovery.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { WebhookState } from '../../parts/webhook-state.tsx'
 import { When } from '../../parts/when.tsx'
-import { useMay } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
 import { OpenPortal } from '../webhooks/open-portal.tsx'
 import { EditTenant } from './edit-tenant.tsx'
+import { findTenant } from './find-tenant.ts'
 import { Erasure, LinkRevocation, Suspension } from './tenant-actions.tsx'
 import { TenantEvents } from './tenant-events.tsx'
 import { mostCounted, TenantState } from './tenants.tsx'
@@ -27,35 +29,49 @@ const route = getRouteApi('/tenants/$tenant')
 export function TenantPage(): ReactNode {
   const { tenant } = route.useParams()
   const mayRead = useMay()('read')
+  const ownTenant = useOwnTenant()
   const found = useQuery({
     queryKey: ['tenant', tenant],
     // the form must never start with another tenant's values
     placeholderData: undefined,
-    // a tenant that only has events or runs is not registered
-    queryFn: ({ signal }) =>
-      client.tenants
-        .get(tenant, { signal })
-        .catch((error: unknown) => (hasCode(error, 'NOT_FOUND') ? null : Promise.reject(error))),
+    // a tenant's key can't read its tenant
+    queryFn: ({ signal }) => (ownTenant === tenant ? null : findTenant(tenant, signal)),
   })
   const webhooks = useQuery({
     queryKey: ['tenant', tenant, 'webhooks'],
     queryFn: ({ signal }) => client.webhooks.list({ tenant, limit: 20, signal }),
   })
+  const known = stillTrue(found)
+  const page = { title: tenant, under: { label: 'Tenants', to: '/tenants' } } as const
+  if (known === undefined || known?.erasingSince)
+    return (
+      <Page {...page}>
+        <Panel>
+          {ownTenant === null && hasCode(found.error, 'NOT_FOUND') ? (
+            <NoTenant name={tenant} />
+          ) : (
+            <Answer query={found}>{() => <Erasing name={tenant} />}</Answer>
+          )}
+        </Panel>
+      </Page>
+    )
   const stream = webhooks.data?.webhooks[0]?.stream
   const actions = (
     <>
       {mayRead && <OpenPortal tenant={tenant} stream={stream} />}
-      {found.data !== undefined && <EditTenant name={tenant} tenant={found.data} />}
-      <Suspension name={tenant} isSuspended={Boolean(found.data?.suspendedAt)} size="xs" />
-      <LinkRevocation name={tenant} />
-      <Erasure name={tenant} />
+      {ownTenant === null && (
+        <>
+          <EditTenant name={tenant} tenant={known} />
+          <Suspension name={tenant} isSuspended={Boolean(known?.suspendedAt)} size="xs" />
+          <LinkRevocation name={tenant} />
+          <Erasure name={tenant} />
+        </>
+      )}
     </>
   )
   return (
-    <Page title={tenant} under={{ label: 'Tenants', to: '/tenants' }} actions={actions}>
-      <Answer query={found} rows={2}>
-        {(data) => data && <Numbers tenant={data} />}
-      </Answer>
+    <Page {...page} actions={actions}>
+      {known && <Numbers tenant={known} />}
       <Panel
         title="Webhooks"
         actions={
@@ -87,13 +103,35 @@ export function TenantPage(): ReactNode {
         )}
       </Panel>
       <Hidden what="Events and runs" needs={['read']} />
-      {mayRead && webhooks.isSuccess && <TenantEvents tenant={tenant} usual={stream} />}
-      {mayRead && (
+      {mayRead && ownTenant === null && webhooks.data !== undefined && (
+        <TenantEvents tenant={tenant} usual={stream} />
+      )}
+      {mayRead && ownTenant === null && (
         <Panel title="Runs">
           <RunList filter={{ tenant, limit: 10 }} />
         </Panel>
       )}
     </Page>
+  )
+}
+
+function NoTenant({ name }: { name: string }): ReactNode {
+  return (
+    <Empty title="Not here">
+      No tenant has the id “{name}”. It may have been erased. Ids are case-sensitive, so you can also{' '}
+      <Link to="/search" search={{ q: name }}>
+        search for it
+      </Link>
+      .
+    </Empty>
+  )
+}
+
+function Erasing({ name }: { name: string }): ReactNode {
+  return (
+    <Empty title={`${name} is being erased`}>
+      Nothing is sent to it any more. The server goes on deleting its events, runs and webhooks.
+    </Empty>
   )
 }
 

@@ -80,7 +80,9 @@ function List({ tenants }: { tenants: Tenant[] }) {
               </td>
               {may('manage') && (
                 <td className={`${table.above} ${table.narrow}`}>
-                  <Suspension name={name} isSuspended={tenant.suspendedAt !== null} />
+                  {tenant.erasingSince === null && (
+                    <Suspension name={name} isSuspended={tenant.suspendedAt !== null} />
+                  )}
                 </td>
               )}
             </tr>
