@@ -1,10 +1,12 @@
 import { Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
-import { invalidInput } from '../../parts/invalid-input.ts'
-import { client, hasCode } from '../../api.ts'
+import { client, unlessMissing } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
+import { say } from '../../parts/toast.ts'
+import { useAddition } from '../../parts/use-addition.ts'
+import { useEdits } from '../../parts/use-edits.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { providerLabels, type Source } from './providers.ts'
 import { useAction } from '../../parts/use-action.ts'
@@ -30,9 +32,23 @@ export function SourceForm({
 
 function Fields({ of, close }: { of: Source | null; close: () => void }): ReactNode {
   const [provider, setProvider] = useState<string | null>(of?.provider ?? 'stripe')
+  const edits = useEdits(of, readSettings)
+  const add = useAddition()
   const { mutate, isPending, error } = useAction({
-    mutationFn: (given: FormData) => save(of, given),
-    onSuccess: close,
+    async mutationFn(given: FormData) {
+      const name = of?.name ?? formValues(given).text('source')
+      // the API replaces the whole source, so the changes go over what it is now
+      if (of !== null)
+        return put(name, { ...(await client.sources.get(name)), ...edits.changesOf(given) }, given)
+      const settings = readSettings(given)
+      const values = { ...settings, stream: settings.stream ?? name }
+      const find = () => unlessMissing(client.sources.get(name))
+      return add({ field: 'source', name, values, find, put: () => put(name, settings, given) })
+    },
+    onSuccess() {
+      say('Saved.')
+      close()
+    },
   })
   const problems = useProblems(error, [
     'source',
@@ -62,6 +78,7 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
       close={close}
       isLong
     >
+      <input type="hidden" ref={edits.ref} />
       {of === null && field('source', 'Name', { description: 'The end of its address', required: true })}
       <Select
         name="provider"
@@ -103,25 +120,30 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
   )
 }
 
-async function save(of: Source | null, given: FormData): Promise<Source> {
+type Settings = Pick<Source, 'provider' | 'hmac' | 'endpointId' | 'tenant'> & { stream: string | null }
+
+function readSettings(given: FormData): Settings {
   const { text, json } = formValues(given)
-  const name = of?.name ?? text('source')
-  // a PUT would replace the other one's secret
-  if (of === null && (await exists(name))) throw invalidInput('source', 'exists already')
-  return client.sources.put(name, {
+  return {
     provider: text('provider') as Source['provider'],
-    secret: [text('secret'), text('previous')].filter(Boolean),
-    verifyToken: text('verifyToken') || null,
     hmac: json('hmac') as Source['hmac'],
     endpointId: text('endpointId') || null,
     stream: text('stream') || null,
-    ...(text('tenant') !== '' && { tenant: text('tenant') }),
-  })
+    tenant: text('tenant') || null,
+  }
 }
 
-function exists(name: string): Promise<boolean> {
-  return client.sources.get(name).then(
-    () => true,
-    (error: unknown) => (hasCode(error, 'NOT_FOUND') ? false : Promise.reject(error)),
-  )
+/** The secrets always come from the form, because the server never shows them. */
+async function put(name: string, settings: Settings, given: FormData): Promise<void> {
+  const { provider, hmac, endpointId, stream, tenant } = settings
+  const { text } = formValues(given)
+  await client.sources.put(name, {
+    provider,
+    secret: [text('secret'), text('previous')].filter(Boolean),
+    verifyToken: text('verifyToken') || null,
+    hmac,
+    endpointId,
+    stream,
+    ...(tenant !== null && { tenant }),
+  })
 }

@@ -1,7 +1,7 @@
 import { Button, Group } from '@mantine/core'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { client } from '../../api.ts'
+import { client, unlessMissing } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
 import { Panel } from '../../parts/page.tsx'
@@ -53,7 +53,7 @@ function Actions({ source: { name, declared }, edit }: Props): ReactNode {
       )}
       <Action
         size="compact-xs"
-        run={() => client.sources.delete(name)}
+        run={() => unlessMissing(client.sources.delete(name))}
         done="Deleted."
         ask={{
           title: `Delete ${name}?`,

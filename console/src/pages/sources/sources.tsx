@@ -7,6 +7,7 @@ import { client } from '../../api.ts'
 import { More } from '../../parts/more.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { useMay } from '../../shell/grant.ts'
 import type { Source } from './providers.ts'
 import { SourceForm } from './source-form.tsx'
@@ -23,8 +24,8 @@ export function SourcesPage(): ReactNode {
     initialPageParam: undefined as string | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
   })
-  const found = sources.data?.pages.flatMap((page) => page.sources) ?? []
-  const add = mayChange && (
+  const found = stillTrue(sources)?.pages.flatMap((page) => page.sources) ?? []
+  const add = mayChange && stillTrue(sources) !== undefined && (
     <Button leftSection={<IconPlus size={15} />} onClick={() => setEditing('new')}>
       Add source
     </Button>
