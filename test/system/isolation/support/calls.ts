@@ -196,6 +196,10 @@ export const callCases: Record<string, Case> = {
       ({ client }, { fields }) => eventsOf(client.stream('orders').follow({ after: 0, ...fields }), fields),
     ],
   }),
+  'client.tenants.previewErasure': [
+    'finds',
+    ({ client }, { fields }) => client.tenants.previewErasure(fields.tenant),
+  ],
   'client.consumer.read': [
     'reads',
     ({ client }, { fields }) =>
@@ -270,7 +274,7 @@ const tenantless: Record<string, string> = {
     'stream streams job jobs queue queues topic topics lock locks activity workers unattendedJobs overview search notify received health',
   'client.webhooks': `${webhookCalls} sign eventDeliveries`,
   'client.session': 'begin get end',
-  'client.stream': `${streamCalls} head exists`,
+  'client.stream': `${streamCalls} head exists previewRetention`,
   'client.consumer': 'offset delete save rebuild retry seek',
   'client.job': 'stats activity failures retryFailures cancelFailures',
   'client.queue': `${queueCalls} purge`,
