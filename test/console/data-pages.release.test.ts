@@ -186,5 +186,6 @@ describe.skipIf(!hasBrowser)('the pages of streams and tenants', { timeout }, ()
   it('an empty search says that data is not searched', async () => {
     const page = await site.open('/search?q=unheard')
     await page.getByText('The data of events isn’t searched').waitFor()
+    expectClean(page)
   })
 })

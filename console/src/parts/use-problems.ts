@@ -16,6 +16,7 @@ export function useProblems(error: unknown, fields: readonly string[]) {
   // beside the field, its own name says nothing
   const beside = sentence(message.startsWith(`${field} `) ? message.slice(`${field} `.length) : message)
   useLayoutEffect(() => {
+    // oxlint-disable-next-line react/set-state-in-effect -- only the rendered form knows what it shows
     if (field !== undefined && !isInForm(beside)) setUnseen(error)
   }, [error, field, beside])
   useEffect(() => {
@@ -23,6 +24,7 @@ export function useProblems(error: unknown, fields: readonly string[]) {
     const problem = document.querySelector<HTMLElement>('form :is([aria-invalid=true], [role=alert])')
     problem?.scrollIntoView({ block: 'center' })
     problem?.focus()
+    // oxlint-disable-next-line react/exhaustive-effect-dependencies -- the error moves when its field turns out to be hidden
   }, [error, field])
   return {
     at: (name: string): string | null => (name === field ? beside : null),

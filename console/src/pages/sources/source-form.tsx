@@ -32,14 +32,13 @@ export function SourceForm({
 
 function Fields({ of, close }: { of: Source | null; close: () => void }): ReactNode {
   const [provider, setProvider] = useState<string | null>(of?.provider ?? 'stripe')
-  const edits = useEdits(of, readSettings)
+  const { ref, changesOf } = useEdits(of, readSettings)
   const add = useAddition()
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
       const name = of?.name ?? formValues(given).text('source')
       // the API replaces the whole source, so the changes go over what it is now
-      if (of !== null)
-        return put(name, { ...(await client.sources.get(name)), ...edits.changesOf(given) }, given)
+      if (of !== null) return put(name, { ...(await client.sources.get(name)), ...changesOf(given) }, given)
       const settings = readSettings(given)
       const values = { ...settings, stream: settings.stream ?? name }
       const find = () => unlessMissing(client.sources.get(name))
@@ -78,7 +77,7 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
       close={close}
       isLong
     >
-      <input type="hidden" ref={edits.ref} />
+      <input type="hidden" ref={ref} />
       {of === null && field('source', 'Name', { description: 'The end of its address', required: true })}
       <Select
         name="provider"

@@ -20,23 +20,22 @@ const mostAgeMs = 100 * 365.25 * 86_400_000
 /** Changes how long a stream keeps its events. If that deletes some, it first says how many. */
 export function RetentionForm({ stream, retention }: { stream: string; retention: Retention }): ReactNode {
   const { mayManage } = useStreamRights(stream)
-  const edits = useEdits(retention, readRetention)
+  const { shown, ref, key, changesOf, hasChanges, restart } = useEdits(retention, readRetention)
   useEffect(() => {
-    if (!edits.hasChanges() && JSON.stringify(retention) !== JSON.stringify(edits.shown))
-      edits.restart(retention)
+    if (!hasChanges() && JSON.stringify(retention) !== JSON.stringify(shown)) restart(retention)
     // oxlint-disable-next-line react/exhaustive-deps -- only when the server has another retention
   }, [retention])
   const { start, isPending, error, dialog } = useCountFirst({
-    count: (given: FormData) => countExpiring(stream, checked(edits.changesOf(given))),
-    ask: (events, given) => question(events, retention, edits.changesOf(given)),
+    count: (given: FormData) => countExpiring(stream, checked(changesOf(given))),
+    ask: (events, given) => question(events, retention, changesOf(given)),
     async run(given) {
-      edits.restart(await client.stream(stream).configure(edits.changesOf(given)))
+      restart(await client.stream(stream).configure(changesOf(given)))
       say('Saved.')
     },
     onError: (error) => hasCode(error, 'INVALID_INPUT') || sayProblem(error),
   })
   const problems = useProblems(hasCode(error, 'INVALID_INPUT') ? error : null, ['days', 'count'])
-  const { ageMs, count, keepUnread } = edits.shown
+  const { ageMs, count, keepUnread } = shown
   return (
     <>
       <form
@@ -46,7 +45,7 @@ export function RetentionForm({ stream, retention }: { stream: string; retention
           start(new FormData(event.currentTarget))
         }}
       >
-        <fieldset key={edits.key} ref={edits.ref} disabled={!mayManage} style={{ display: 'contents' }}>
+        <fieldset key={key} ref={ref} disabled={!mayManage} style={{ display: 'contents' }}>
           <div className={form.pair}>
             <TextInput
               name="days"

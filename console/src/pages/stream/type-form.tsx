@@ -31,11 +31,11 @@ export function TypeForm(props: { stream: string; of: EventType | 'new' | undefi
 function Fields(props: { stream: string; of: EventType | undefined; close: () => void }) {
   const { stream, of, close } = props
   const { mayDescribe } = useStreamRights(stream)
-  const edits = useEdits(of, readType)
+  const { ref, changesOf } = useEdits(of, readType)
   const add = useAddition()
   const { mutate, isPending, error } = useAction({
     mutationFn(given: FormData) {
-      if (of !== undefined) return changeType(stream, of.type, edits.changesOf(given))
+      if (of !== undefined) return changeType(stream, of.type, changesOf(given))
       const [name, values] = [formValues(given).text('type'), readType(given)]
       const put = () => client.eventTypes.set(stream, name, values)
       return add({ field: 'type', name, values, find: () => findType(stream, name), put })
@@ -54,7 +54,7 @@ function Fields(props: { stream: string; of: EventType | undefined; close: () =>
         mutate(new FormData(event.currentTarget))
       }}
     >
-      <fieldset ref={edits.ref} disabled={!mayDescribe} style={{ display: 'contents' }}>
+      <fieldset ref={ref} disabled={!mayDescribe} style={{ display: 'contents' }}>
         <Stack gap="md">
           {of?.schema != null && <RecentCheck stream={stream} type={of.type} />}
           {of === undefined && (

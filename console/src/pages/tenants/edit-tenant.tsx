@@ -37,10 +37,10 @@ function readTenant(given: FormData): Pick<Tenant, 'description' | 'maxWebhooks'
 }
 
 function Fields({ name, tenant, close }: Props & { close: () => void }): ReactNode {
-  const edits = useEdits(tenant, readTenant)
+  const { shown, ref, changesOf } = useEdits(tenant, readTenant)
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
-      const changes = edits.changesOf(given)
+      const changes = changesOf(given)
       await findTenant(name)
       await client.tenants.put(name, changes)
     },
@@ -52,11 +52,11 @@ function Fields({ name, tenant, close }: Props & { close: () => void }): ReactNo
   const problems = useProblems(error, ['description', 'maxWebhooks'])
   return (
     <DialogForm label="Save" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
-      <input type="hidden" ref={edits.ref} />
+      <input type="hidden" ref={ref} />
       <TextInput
         name="description"
         label="Description"
-        defaultValue={edits.shown?.description ?? ''}
+        defaultValue={shown?.description ?? ''}
         error={problems.at('description')}
         data-autofocus
       />
@@ -65,7 +65,7 @@ function Fields({ name, tenant, close }: Props & { close: () => void }): ReactNo
         label="Limit of webhooks"
         description="It binds the tenant’s portal links and keys, but not you. Lowering it removes nothing. Empty: 500 on each stream"
         inputMode="numeric"
-        defaultValue={edits.shown?.maxWebhooks ?? ''}
+        defaultValue={shown?.maxWebhooks ?? ''}
         error={problems.at('maxWebhooks')}
       />
     </DialogForm>
