@@ -1,21 +1,23 @@
-import { Button, Group, Stack, TextInput } from '@mantine/core'
+import { Button, Group, TextInput } from '@mantine/core'
 import { useInfiniteQuery } from '@tanstack/react-query'
 import IconKey from '@tabler/icons-react/icons/IconKey'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
-import { useState } from 'react'
+import { useContext, useState } from 'react'
 import { client, type ApiKey } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
+import { formValues } from '../../parts/form-values.ts'
 import { More } from '../../parts/more.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
+import { ShownOnce } from '../../parts/shown-once.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
-import { useMay, useOwnTenant } from '../../shell/grant.ts'
+import { GrantContext, useMay, useOwnTenant } from '../../shell/grant.ts'
 import { EditKey } from './edit-key.tsx'
 import { ScopesField, scopesIn, StreamsField, streamsIn } from './key-fields.tsx'
 import { useAction } from '../../parts/use-action.ts'
@@ -25,6 +27,7 @@ import { Dialog } from '../../parts/dialog.tsx'
 export function KeysPage() {
   const may = useMay()
   const [adding, setAdding] = useState(false)
+  const [made, setMade] = useState<string>()
   const keys = useInfiniteQuery({
     queryKey: ['keys'],
     queryFn: ({ pageParam, signal }) => client.keys.list({ cursor: pageParam, limit: 100, signal }),
@@ -54,8 +57,14 @@ export function KeysPage() {
         <More query={keys} />
       </Panel>
       <Dialog opened={adding} onClose={() => setAdding(false)} title="Create an API key" size="lg">
-        <CreateKey close={() => setAdding(false)} />
+        <CreateKey show={setMade} close={() => setAdding(false)} />
       </Dialog>
+      {made !== undefined && (
+        <ShownOnce title="Your new API key" close={() => setMade(undefined)}>
+          <p>Copy the key now: it is shown only once. Millrace stores only its hash.</p>
+          <Snippet text={made} label="the key" />
+        </ShownOnce>
+      )}
     </Page>
   )
 }
@@ -114,32 +123,25 @@ function streamsText({ streams, streamPrefix }: ApiKey): string {
   return streamPrefix === null ? 'All' : `${streamPrefix}…`
 }
 
-function CreateKey({ close }: { close: () => void }) {
-  const ownTenant = useOwnTenant()
+function CreateKey({ show, close }: { show: (key: string) => void; close: () => void }) {
+  const { scopes, streams, tenant: ownTenant } = useContext(GrantContext)
   const [tenant, setTenant] = useState('')
   const hasTenant = ownTenant !== null || tenant !== ''
-  const { mutate, isPending, error, data } = useAction({
+  const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) =>
       client.keys.create({
         name: String(given.get('name')).trim(),
         scopes: scopesIn(given),
         streams: streamsIn(given),
-        streamPrefix: String(given.get('streamPrefix')).trim() || null,
+        streamPrefix: formValues(given).text('streamPrefix') || null,
         ...tenantFilter(tenant),
       }),
+    onSuccess({ key }) {
+      show(key)
+      close()
+    },
   })
   const problems = useProblems(error, ['name', 'streams', 'streamPrefix', 'tenant'])
-  if (data !== undefined) {
-    return (
-      <Stack gap="md">
-        <p>Copy the key now: it is shown only once. Millrace stores only its hash.</p>
-        <Snippet text={data.key} label="the key" />
-        <Group justify="flex-end">
-          <Button onClick={close}>Done</Button>
-        </Group>
-      </Stack>
-    )
-  }
   return (
     <DialogForm label="Create" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
       <TextInput
@@ -150,22 +152,26 @@ function CreateKey({ close }: { close: () => void }) {
         error={problems.at('name')}
         data-autofocus
       />
-      <ScopesField initial={['publish']} />
-      <TextInput
-        name="tenant"
-        label="Only this tenant"
-        description={ownTenant === null ? 'Empty: all tenants' : 'Empty: your own'}
-        onChange={(event) => setTenant(event.currentTarget.value.trim())}
-        error={problems.at('tenant')}
-      />
+      <ScopesField initial={scopes.filter((scope) => scope === 'publish')} />
+      {ownTenant === null && (
+        <TextInput
+          name="tenant"
+          label="Only this tenant"
+          description="Empty: all tenants"
+          onChange={(event) => setTenant(event.currentTarget.value.trim())}
+          error={problems.at('tenant')}
+        />
+      )}
       <div className={form.pair}>
         <StreamsField description="For a tenant’s key, separated by commas" error={problems.at('streams')} />
-        <TextInput
-          name="streamPrefix"
-          label="Only streams that begin with"
-          description={hasTenant ? 'Instead of their names' : 'Empty: all streams'}
-          error={problems.at('streamPrefix')}
-        />
+        {streams === null && (
+          <TextInput
+            name="streamPrefix"
+            label="Only streams that begin with"
+            description={hasTenant ? 'Instead of their names' : 'Empty: all streams'}
+            error={problems.at('streamPrefix')}
+          />
+        )}
       </div>
     </DialogForm>
   )

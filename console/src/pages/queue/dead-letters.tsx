@@ -4,7 +4,7 @@ import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
 import { useState } from 'react'
 import { client, type DeadLetter } from '../../api.ts'
 import { Bulk, type BulkAction } from '../../parts/bulk.tsx'
-import { errorLine } from '../../parts/format.ts'
+import { count, errorLine } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
@@ -49,7 +49,9 @@ export function DeadLetters({ queue }: { queue: string }) {
 function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
   const may = useMay()
   const selection = useSelection(letters.map(({ id }) => id))
-  const [shown, setShown] = useState<DeadLetter>()
+  const [shownId, show] = useState<number>()
+  const shown = letters.find(({ id }) => id === shownId)
+  const selected = selection.ids.length
   const sendAgain: BulkAction<number> = {
     label: 'Send again',
     done: 'Sent again:',
@@ -68,8 +70,8 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
             done: 'Deleted',
             size: bulkSize,
             ask: {
-              title: 'Delete the selected dead letters?',
-              body: 'They cannot be sent again.',
+              title: `Delete ${count(selected)} dead ${selected === 1 ? 'letter' : 'letters'}?`,
+              body: 'What is deleted cannot be sent again.',
               confirm: 'Delete',
               danger: true,
             },
@@ -111,11 +113,7 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
                 </td>
               )}
               <td className={table.narrow}>
-                <button
-                  type="button"
-                  className={`${css.open} ${table.main}`}
-                  onClick={() => setShown(letter)}
-                >
+                <button type="button" className={`${css.open} ${table.main}`} onClick={() => show(letter.id)}>
                   {letter.type ?? letter.id}
                 </button>
               </td>
@@ -131,7 +129,7 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
       </table>
       <Dialog
         opened={shown !== undefined}
-        onClose={() => setShown(undefined)}
+        onClose={() => show(undefined)}
         title={`Message ${shown?.id ?? ''}`}
         size="lg"
       >

@@ -136,40 +136,46 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
         title={`Message ${shown?.id ?? ''}`}
         size="lg"
       >
-        {shown !== undefined && (
-          <div className={css.details}>
-            {shown.lastError !== null && <p className={css.problem}>{shown.lastError}</p>}
-            <Json text={shown.dataText} />
-            {shown.state !== 'leased' && (
-              <Group gap="xs">
-                {shown.state === 'delayed' && (
-                  <Action
-                    run={() =>
-                      client
-                        .queue(queue)
-                        .update(shown.id, { delayMs: 0 })
-                        .then(() => setShown(undefined))
-                    }
-                    scopes={['manage', 'publish']}
-                    done="The message is due now."
-                  >
-                    Run now
-                  </Action>
-                )}
-                <Action
-                  run={async () => {
-                    await client.queue(queue).cancel(shown.id)
-                    setShown(undefined)
-                  }}
-                  done="Message deleted."
-                >
-                  Cancel message
-                </Action>
-              </Group>
-            )}
-          </div>
-        )}
+        {shown !== undefined && <Details queue={queue} listed={shown} close={() => setShown(undefined)} />}
       </Dialog>
     </>
+  )
+}
+
+/** Follows the message, which a worker may claim or finish while somebody reads it. */
+function Details({ queue, listed, close }: { queue: string; listed: WaitingMessage; close: () => void }) {
+  const { id } = listed
+  const messages = client.queue(queue)
+  const message = useQuery({
+    queryKey: ['queue', queue, 'message', id],
+    queryFn: ({ signal }) => messages.get(id, { signal }),
+    initialData: listed,
+    gcTime: 0,
+  })
+  return (
+    <Answer query={message}>
+      {({ state, lastError, dataText }) => (
+        <div className={css.details}>
+          {lastError !== null && <p className={css.problem}>{lastError}</p>}
+          <Json text={dataText} />
+          {state !== 'leased' && (
+            <Group gap="xs">
+              {state === 'delayed' && (
+                <Action
+                  run={() => messages.update(id, { delayMs: 0 }).then(close)}
+                  scopes={['manage', 'publish']}
+                  done="The message is due now."
+                >
+                  Run now
+                </Action>
+              )}
+              <Action run={() => messages.cancel(id).then(close)} done="Message deleted.">
+                Cancel message
+              </Action>
+            </Group>
+          )}
+        </div>
+      )}
+    </Answer>
   )
 }

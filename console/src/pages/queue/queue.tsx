@@ -6,6 +6,7 @@ import { Figure, Figures } from '../../parts/figures.tsx'
 import { messageCount } from '../../parts/message-count.ts'
 import { Page, Views } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { When } from '../../parts/when.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { Messages } from './messages.tsx'
@@ -27,6 +28,7 @@ function QueuePage({
     queryKey: ['queue', queue],
     queryFn: ({ signal }) => client.queue(queue).stats({ signal }),
   })
+  const known = stillTrue(stats)
   const leading = (state: string, label: string): ReactNode => (
     <Link to="/queues/$queue" params={params} search={{ state }}>
       {label}
@@ -38,7 +40,7 @@ function QueuePage({
       under={{ label: 'Queues', to: '/queues' }}
       actions={
         <>
-          {stats.data !== undefined && <PauseButton queue={queue} paused={stats.data.paused} />}
+          {known !== undefined && <PauseButton queue={queue} paused={known.paused} />}
           <SendButton queue={queue} />
         </>
       }

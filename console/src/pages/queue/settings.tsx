@@ -1,16 +1,20 @@
-import { Button, Checkbox, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, TextInput } from '@mantine/core'
+import { useState } from 'react'
 import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, type QueueStats } from '../../api.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import form from '../../parts/form.module.css'
 import { formValues } from '../../parts/form-values.ts'
 import { Panel } from '../../parts/page.tsx'
+import { ShownOnce } from '../../parts/shown-once.tsx'
+import { useEdits } from '../../parts/use-edits.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
 
 const secondMs = 1_000
+const defaultTimeoutMs = 30_000
 type StartField = 'startLimit' | 'keyStartLimit'
 const fields = [
   'target.url',
@@ -25,10 +29,20 @@ const fields = [
 /** Where the messages of a queue are sent, and how many at once. */
 export function Settings({ stats }: { stats: QueueStats }) {
   const may = useMay()
-  const { name, target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = stats
-  const { mutate, isPending, error, data } = useAction({
-    mutationFn: async (given: FormData) => client.queue(name).configure(changeOf(given)),
-    onSuccess: () => say('Saved.'),
+  const edits = useEdits(stats, valuesOf)
+  const { shown } = edits
+  const { target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = shown
+  const [made, setMade] = useState<{ secret: string; publicKey?: string }>()
+  const { mutate, isPending, error } = useAction({
+    async mutationFn(given: FormData) {
+      const queue = client.queue(stats.name)
+      return queue.configure(changeOf(edits.changesOf(given), await queue.stats()))
+    },
+    onSuccess({ secret, publicKey, ...saved }) {
+      edits.restart({ ...stats, ...saved })
+      if (secret !== undefined) setMade({ secret, publicKey })
+      say('Saved.')
+    },
   })
   const problems = useProblems(error, fields)
   const limit = (field: string, label: string, description: string, value: number | null) => (
@@ -44,12 +58,12 @@ export function Settings({ stats }: { stats: QueueStats }) {
   )
   const starts = (field: StartField, label: string, periodLabel: string, description: string) => (
     <div className={form.pair}>
-      {limit(`${field}.starts`, label, description, stats[field]?.starts ?? null)}
+      {limit(`${field}.starts`, label, description, shown[field]?.starts ?? null)}
       {limit(
         `${field}.perMs`,
         periodLabel,
         'Any period of this length, such as 3600 for an hour',
-        stats[field] && stats[field].perMs / secondMs,
+        shown[field] && shown[field].perMs / secondMs,
       )}
     </div>
   )
@@ -62,9 +76,13 @@ export function Settings({ stats }: { stats: QueueStats }) {
           mutate(new FormData(event.currentTarget))
         }}
       >
-        <fieldset disabled={!may('manage', 'read')} style={{ display: 'contents' }}>
+        <fieldset
+          key={edits.key}
+          ref={edits.ref}
+          disabled={!may('manage', 'read')}
+          style={{ display: 'contents' }}
+        >
           <TextInput
-            key={target?.url}
             name="url"
             label="Target"
             description="Millrace sends each message to this URL. Leave empty if workers claim them"
@@ -117,28 +135,46 @@ export function Settings({ stats }: { stats: QueueStats }) {
             'Period per key in seconds',
             'The same, for each key. Empty: no such limit',
           )}
-          {data?.secret !== undefined && (
-            <Stack gap="xs">
-              <NewSecret made={{ ...data, secret: data.secret }} />
-            </Stack>
-          )}
-          {problems.rest !== null && (
-            <p className={form.problem} role="alert">
-              {problems.rest}
-            </p>
-          )}
+        </fieldset>
+        {problems.rest !== null && (
+          <p className={form.problem} role="alert">
+            {problems.rest}
+          </p>
+        )}
+        {may('manage') ? (
           <div>
             <Button type="submit" loading={isPending}>
               Save
             </Button>
           </div>
-        </fieldset>
+        ) : (
+          <p className={form.note}>To change these settings, you need the scope “manage”.</p>
+        )}
       </form>
+      {made !== undefined && (
+        <ShownOnce title="The target’s signing secret" close={() => setMade(undefined)}>
+          <NewSecret made={made} />
+        </ShownOnce>
+      )}
     </Panel>
   )
 }
 
-function changeOf(given: FormData) {
+/** Completes the user's changes with the current settings where the server would otherwise reset those. */
+function changeOf({ url, timeoutMs, ...limits }: Partial<ReturnType<typeof valuesOf>>, now: QueueStats) {
+  const change = {
+    ...(limits.rateLimit !== undefined && { startLimit: now.startLimit }),
+    ...(limits.keyRateLimit !== undefined && { keyStartLimit: now.keyStartLimit }),
+    ...limits,
+  }
+  if (url === undefined && timeoutMs === undefined) return change
+  if (url === '') return { ...change, target: null }
+  url ??= now.target?.url
+  if (url === undefined) throw invalidInput('target.timeoutMs', 'needs a target, and the queue has none now')
+  return { ...change, target: { url, timeoutMs: timeoutMs ?? now.target?.timeoutMs ?? defaultTimeoutMs } }
+}
+
+function valuesOf(given: FormData) {
   const { text, number } = formValues(given)
   const seconds = number('timeout')
   const startLimit = (field: StartField) => {
@@ -148,10 +184,8 @@ function changeOf(given: FormData) {
     return { starts, perMs: Math.round(period * secondMs) }
   }
   return {
-    target:
-      text('url') === ''
-        ? null
-        : { url: text('url'), ...(seconds !== null && { timeoutMs: Math.round(seconds * secondMs) }) },
+    url: text('url'),
+    timeoutMs: seconds === null ? defaultTimeoutMs : Math.round(seconds * secondMs),
     concurrency: number('concurrency'),
     keyConcurrency: number('keyConcurrency'),
     rateLimit: number('rateLimit'),

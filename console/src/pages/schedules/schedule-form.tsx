@@ -11,45 +11,44 @@ import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
+import { useEdits } from '../../parts/use-edits.ts'
+import { addSchedule, changeSchedule, settingsIn } from './save-schedule.ts'
 
 /** Adds a schedule (the name `+`), or changes one. Undefined: neither. */
 export function ScheduleForm({ name, close }: { name: string | undefined; close: () => void }) {
   const isNew = name === '+'
-  const schedule = useQuery({
-    queryKey: ['schedule', name],
-    queryFn: ({ signal }) => client.schedules.get(name ?? '', { signal }),
-    enabled: name !== undefined && !isNew,
-    refetchInterval: false,
-  })
   return (
     <Dialog opened={name !== undefined} onClose={close} title={isNew ? 'Add a schedule' : name} size="lg">
       {isNew ? (
         <Fields close={close} />
       ) : (
-        <Answer query={schedule}>{(of) => <Fields key={of.name} of={of} close={close} />}</Answer>
+        name !== undefined && <Existing key={name} name={name} close={close} />
       )}
     </Dialog>
   )
 }
 
-function Fields({ of, close }: { of?: Schedule; close: () => void }) {
-  const may = useMay()
+function Existing({ name, close }: { name: string; close: () => void }) {
+  const schedule = useQuery({
+    queryKey: ['schedule', name],
+    queryFn: ({ signal }) => client.schedules.get(name, { signal }),
+    // the fields must not begin with what they had last time
+    gcTime: 0,
+  })
+  return <Answer query={schedule}>{(found) => <Fields schedule={found} close={close} />}</Answer>
+}
+
+function Fields({ schedule, close }: { schedule?: Schedule; close: () => void }) {
+  const maySave = useMay()('manage', 'publish')
+  const edits = useEdits(schedule, settingsIn)
+  const of = edits.shown
   const [by, setBy] = useState<string>(of?.everyMs == null ? 'cron' : 'every')
   const [kind, setKind] = useState<string>(of?.target.kind ?? 'queue')
   const { mutate, isPending, error } = useAction({
-    mutationFn: (given: FormData) => {
-      const text = (name: string): string => String(given.get(name) ?? '').trim()
-      return client.schedules.put(of?.name ?? text('name'), {
-        target: { kind: kind as 'queue' | 'stream', name: text('target') },
-        ...(by === 'cron'
-          ? { cron: text('cron'), timeZone: text('timeZone') || 'UTC' }
-          : { everyMs: Math.round(Number(text('seconds')) * 1000) }),
-        ...(of === undefined ? {} : { catchUp: of.catchUp }),
-        type: text('type') || null,
-        key: text('key') || null,
-        dataText: text('data'),
-      })
-    },
+    mutationFn: (given: FormData) =>
+      of === undefined
+        ? addSchedule(String(given.get('name')).trim(), settingsIn(given))
+        : changeSchedule(of.name, edits.changesOf(given), settingsIn(given)),
     onSuccess({ paused, nextTimes = [] }) {
       const times = nextTimes.map((time) => fullTime(new Date(time))).join('; ')
       say(paused ? 'Saved.' : `Saved. Next times: ${times}.`)
@@ -64,6 +63,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
     'timeZone',
     'everyMs',
     'type',
+    'key',
     'data',
   ])
   return (
@@ -73,9 +73,12 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
       isPending={isPending}
       problem={problems.rest}
       close={close}
-      disabled={!may('manage', 'publish')}
+      disabled={!maySave}
       isLong
     >
+      {!maySave && (
+        <p className={form.note}>To save a schedule, you need the scopes “manage” and “publish”.</p>
+      )}
       {of === undefined && (
         <TextInput
           name="name"
@@ -126,6 +129,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
         />
       )}
       <SegmentedControl
+        name="kind"
         value={kind}
         onChange={setKind}
         aria-label="Send to"
@@ -134,7 +138,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
           { value: 'stream', label: 'Event to a stream' },
         ]}
       />
-      <div className={form.pair}>
+      <div className={form.pair} ref={edits.ref}>
         <TextInput
           name="target"
           label={kind === 'queue' ? 'Queue' : 'Stream'}
@@ -149,7 +153,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
           required={kind === 'stream'}
           error={problems.at('type')}
         />
-        <TextInput name="key" label="Key" defaultValue={of?.key ?? ''} />
+        <TextInput name="key" label="Key" defaultValue={of?.key ?? ''} error={problems.at('key')} />
       </div>
       <Textarea
         name="data"

@@ -133,6 +133,7 @@ function Actions({ schedule: { name, paused } }: { schedule: Schedule }) {
       <Action
         size="compact-xs"
         run={() => (paused ? client.schedules.resume(name) : client.schedules.pause(name))}
+        done={`${name} is ${paused ? 'resumed' : 'paused'}.`}
         scopes={paused ? ['manage', 'publish'] : ['manage']}
       >
         {paused ? 'Resume' : 'Pause'}

@@ -13,6 +13,20 @@ import { Dialog } from '../../parts/dialog.tsx'
 export function BindQueue() {
   const may = useMay()
   const [open, setOpen] = useState(false)
+  if (!may('manage', 'publish')) return null
+  return (
+    <>
+      <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
+        Bind a queue
+      </Button>
+      <Dialog opened={open} onClose={() => setOpen(false)} title="Bind a queue to a topic">
+        <BindForm close={() => setOpen(false)} />
+      </Dialog>
+    </>
+  )
+}
+
+function BindForm({ close }: { close: () => void }) {
   const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => {
       const [topic, queue] = ['topic', 'queue'].map((name) => String(given.get(name)).trim()) as [
@@ -24,29 +38,21 @@ export function BindQueue() {
     },
     onSuccess(words) {
       say(words)
-      setOpen(false)
+      close()
     },
   })
   const problems = useProblems(error, ['topic', 'queue'])
-  if (!may('manage', 'publish')) return null
   return (
-    <>
-      <Button leftSection={<IconPlus size={15} />} onClick={() => setOpen(true)}>
-        Bind a queue
-      </Button>
-      <Dialog opened={open} onClose={() => setOpen(false)} title="Bind a queue to a topic">
-        <DialogForm label="Bind" submit={mutate} isPending={isPending} problem={problems.rest}>
-          <TextInput
-            name="topic"
-            label="Topic"
-            placeholder="order.created"
-            required
-            error={problems.at('topic')}
-            data-autofocus
-          />
-          <TextInput name="queue" label="Queue" placeholder="emails" required error={problems.at('queue')} />
-        </DialogForm>
-      </Dialog>
-    </>
+    <DialogForm label="Bind" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
+      <TextInput
+        name="topic"
+        label="Topic"
+        placeholder="order.created"
+        required
+        error={problems.at('topic')}
+        data-autofocus
+      />
+      <TextInput name="queue" label="Queue" placeholder="emails" required error={problems.at('queue')} />
+    </DialogForm>
   )
 }
