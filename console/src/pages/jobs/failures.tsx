@@ -13,6 +13,7 @@ import table from '../../parts/table.module.css'
 import { say } from '../../parts/toast.ts'
 import { When } from '../../parts/when.tsx'
 import css from './failures.module.css'
+import { runsOf, useRecount } from './run-count.ts'
 
 type Group = JobFailures['groups'][number]
 
@@ -79,11 +80,18 @@ export function Failures({ job }: { job: string }): ReactNode {
 function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolean }): ReactNode {
   const { state, error, runId, at } = group
   const [done, setDone] = useState<number>()
-  const runs = isPart ? `${count(group.count)}+ runs` : runsOf(group.count)
+  const recount = useRecount()
+  const runs = runsOf(group.count, isPart || recount.isGrowing)
   const { retry, cancel } = wording[state]
+  async function countAgain(): Promise<number> {
+    const { groups } = await client.job(job).failures()
+    return groups.find((one) => one.state === state && one.pattern === group.pattern)?.count ?? 0
+  }
   const act = (call: 'retryFailures' | 'cancelFailures', past: string) => async (): Promise<void> => {
+    if (call === 'cancelFailures' && !isPart) await recount.check(group.count, countAgain)
     try {
-      say(`${past} ${runsOf(await client.job(job)[call](group, { onProgress: setDone }))}.`)
+      const changed = await client.job(job)[call](group, { onProgress: setDone })
+      say(changed === 0 ? 'No run with this error is left.' : `${past} ${runsOf(changed)}.`)
     } finally {
       setDone(undefined)
     }
@@ -105,7 +113,7 @@ function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolea
   return (
     <li>
       <div className={css.count}>
-        <strong>{runs}</strong>
+        <strong>{runsOf(group.count, isPart)}</strong>
         <Status tone={state === 'failed' ? 'bad' : 'warn'}>
           {state === 'failed' ? 'Failed' : 'Retrying'}
         </Status>
@@ -132,8 +140,4 @@ function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolea
       </div>
     </li>
   )
-}
-
-function runsOf(number: number): string {
-  return number === 1 ? '1 run' : `${count(number)} runs`
 }

@@ -11,6 +11,7 @@ import { Notice } from '../../parts/notice.tsx'
 import { Page, Panel, Views } from '../../parts/page.tsx'
 import { runStates } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { PauseButton } from '../queue/pause-button.tsx'
 import facts from '../webhook/webhook.module.css'
@@ -37,16 +38,17 @@ export function JobPage(): ReactNode {
     // the buttons must not act on the job that was shown before
     placeholderData: undefined,
   })
+  const known = stillTrue(stats)
   return (
     <Page
       title={job}
       under={{ label: 'Jobs', to: '/jobs' }}
       actions={
-        stats.data && (
+        known && (
           <>
-            <PauseButton queue={job} paused={stats.data.paused} />
+            <PauseButton queue={job} paused={known.paused} />
             <CancelRuns job={job} />
-            <StartRun job={stats.data} />
+            <StartRun job={known} />
           </>
         )
       }

@@ -9,21 +9,15 @@ import { More } from '../../parts/more.tsx'
 import { RunState } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
+import { runsOf } from '../jobs/run-count.ts'
 import list from '../stream/event-deliveries.module.css'
 import css from './record.module.css'
 
 type Counts = NonNullable<RunStep['children']>
 
 /** The runs of a `callMany`: how many are in each state, and a list that begins with those that have failed. */
-export function Children({
-  run: { job, id, endedAt },
-  step,
-  counts,
-}: {
-  run: Run
-  step: string
-  counts: Counts
-}): ReactNode {
+export function Children({ run, step, counts }: { run: Run; step: string; counts: Counts }): ReactNode {
+  const { job, id, endedAt } = run
   const { total, started, succeeded, failed, cancelled } = counts
   const underWay = started - succeeded - failed - cancelled
   const parts: [Tone, number, string][] = [
@@ -60,7 +54,7 @@ export function Children({
             done="No children are left."
             ask={{
               title: `Cancel the children of run ${id}?`,
-              body: 'The unfinished runs of its step.callMany end, and no more start.',
+              body: `This ends ${runsOf(unfinishedOf(run))} of its step.callMany, and no more start.`,
               confirm: 'End them',
               danger: true,
             }}
@@ -100,4 +94,9 @@ export function Children({
       <More query={children} />
     </div>
   )
+}
+
+/** How many runs all `callMany` steps of a run have under way. */
+export function unfinishedOf({ children }: Run): number {
+  return children ? children.started - children.succeeded - children.failed - children.cancelled : 0
 }

@@ -11,5 +11,8 @@ const refusals = {
 
 /** Says why the server has left a run as it was. */
 export function refuse(why: keyof typeof refusals): never {
+  // the run still takes other signals, so the form stays
+  if (why === 'duplicate' || why === 'late')
+    throw new MillraceError('INVALID_INPUT', refusals[why], { details: { field: 'name' } })
   throw new MillraceError('CONFLICT', refusals[why])
 }

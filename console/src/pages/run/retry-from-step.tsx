@@ -4,7 +4,7 @@ import { useState, type ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { Answer } from '../../parts/states.tsx'
-import { say } from '../../parts/toast.ts'
+import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
 import { refuse } from './refusals.ts'
@@ -53,6 +53,7 @@ function RetryForm({ run: { job, id }, fromStep, close }: Point & { close: () =>
       say('The run continues.')
       close()
     },
+    onError: closeIfOutdated(close),
   })
   const problem = useProblems(error, []).rest
   return (

@@ -5,9 +5,11 @@ import { Action } from '../../parts/action.tsx'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
-import { say } from '../../parts/toast.ts'
+import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { useMay } from '../../shell/grant.ts'
+import { runsOf } from '../jobs/run-count.ts'
+import { unfinishedOf } from './children.tsx'
 import { refuse } from './refusals.ts'
 import { RetryFromStep } from './retry-from-step.tsx'
 import { unrounded } from '../../parts/unrounded.ts'
@@ -92,10 +94,16 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
   const hasFanOuts = steps.some(({ kind }) => kind === 'callMany')
   const hasCalls = hasFanOuts || steps.some(({ kind }) => kind === 'call')
   const [calledRuns, setCalledRuns] = useState(true)
+  async function cancel(): Promise<void> {
+    const job = client.job(run.job)
+    if (await job.cancel(run.id, { calledRuns })) return
+    // a press whose answer was lost may have done it
+    if ((await job.get(run.id)).state !== 'cancelled') refuse('ended')
+  }
   const body = (
     <>
       No more steps start, and it can’t be continued. What its steps have done stays done.
-      {hasFanOuts && ' The runs of its step.callMany end with it.'}
+      {hasFanOuts && ` The runs of its step.callMany end with it: ${runsOf(unfinishedOf(run))}.`}
       {hasCalls && (
         <Checkbox
           mt="md"
@@ -109,7 +117,7 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
   )
   return (
     <Action
-      run={async () => (await client.job(run.job).cancel(run.id, { calledRuns })) || refuse('ended')}
+      run={cancel}
       done="The run is cancelled."
       ask={{ title: `Cancel run ${run.id}?`, body, confirm: 'End the run', danger: true }}
     >
@@ -128,10 +136,11 @@ function SignalForm({ run, awaited, close }: { run: Run; awaited: string[]; clos
       say('Signal sent.')
       close()
     },
+    onError: closeIfOutdated(close),
   })
   const problems = useProblems(error, ['name', 'value'])
   return (
-    <DialogForm label="Send" submit={mutate} isPending={isPending} problem={problems.rest}>
+    <DialogForm label="Send" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
       <Autocomplete
         name="name"
         label="Name"

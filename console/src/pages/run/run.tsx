@@ -9,6 +9,7 @@ import { linkToRun } from '../../parts/link-to-run.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { RunState } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { TenantLink } from '../../parts/tenant-link.tsx'
 import { When } from '../../parts/when.tsx'
 import facts from '../webhook/webhook.module.css'
@@ -37,12 +38,13 @@ export function RunPage(): ReactNode {
     placeholderData: undefined,
     refetchInterval: ({ state }) => refreshMs[state.data?.run.state ?? 'waiting'],
   })
+  const known = stillTrue(found)
   return (
     <Page
       key={id}
       title={`Run ${id}`}
       under={{ label: job, to: '/jobs/$job' }}
-      actions={found.data && <RunActions {...found.data} />}
+      actions={known && <RunActions {...known} />}
     >
       <Answer query={found}>
         {({ run, steps }) => (
