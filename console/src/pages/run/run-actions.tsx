@@ -94,12 +94,6 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
   const hasFanOuts = steps.some(({ kind }) => kind === 'callMany')
   const hasCalls = hasFanOuts || steps.some(({ kind }) => kind === 'call')
   const [calledRuns, setCalledRuns] = useState(true)
-  async function cancel(): Promise<void> {
-    const job = client.job(run.job)
-    if (await job.cancel(run.id, { calledRuns })) return
-    // a press whose answer was lost may have done it
-    if ((await job.get(run.id)).state !== 'cancelled') refuse('ended')
-  }
   const body = (
     <>
       No more steps start, and it can’t be continued. What its steps have done stays done.
@@ -117,7 +111,7 @@ function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
   )
   return (
     <Action
-      run={cancel}
+      run={async () => (await client.job(run.job).cancel(run.id, { calledRuns })) || refuse('ended')}
       done="The run is cancelled."
       ask={{ title: `Cancel run ${run.id}?`, body, confirm: 'End the run', danger: true }}
     >
