@@ -162,6 +162,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await page.getByLabel('Keep the order of each key').uncheck()
     await button(page, 'Save').click()
     await page.getByText(/^whsec_/).waitFor()
+    await button(page, 'Done').click()
     await button(page, 'Pause').click()
     await page.getByText('Paused: its messages wait.').waitFor()
     expect(await queue.stats()).toMatchObject({
