@@ -27,11 +27,14 @@ export function EditKey({ apiKey }: { apiKey: ApiKey }): ReactNode {
 }
 
 function EditForm({ apiKey, close }: { apiKey: ApiKey; close: () => void }): ReactNode {
-  const edits = useEdits(apiKey, (given) => ({ scopes: scopesIn(given), streams: streamsIn(given) }))
-  const { id, scopes, streams, streamPrefix, tenant } = edits.shown
+  const { shown, ref, changesOf } = useEdits(apiKey, (given) => ({
+    scopes: scopesIn(given),
+    streams: streamsIn(given),
+  }))
+  const { id, scopes, streams, streamPrefix, tenant } = shown
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
-      const changes = edits.changesOf(given)
+      const changes = changesOf(given)
       if (!changes.scopes && !changes.streams) return
       const now = await readAgain(apiKey)
       await client.keys.update(id, {
@@ -55,7 +58,7 @@ function EditForm({ apiKey, close }: { apiKey: ApiKey; close: () => void }): Rea
           error={problems.at('streams')}
         />
       )}
-      <p ref={edits.ref}>
+      <p ref={ref}>
         The change applies within 10 seconds. Webhooks and keys that were created with this key stay.
       </p>
     </DialogForm>

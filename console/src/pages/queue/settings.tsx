@@ -29,17 +29,16 @@ const fields = [
 /** Where the messages of a queue are sent, and how many at once. */
 export function Settings({ stats }: { stats: QueueStats }) {
   const may = useMay()
-  const edits = useEdits(stats, valuesOf)
-  const { shown } = edits
+  const { shown, key, ref, changesOf, restart } = useEdits(stats, valuesOf)
   const { target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = shown
   const [made, setMade] = useState<{ secret: string; publicKey?: string }>()
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {
       const queue = client.queue(stats.name)
-      return queue.configure(changeOf(edits.changesOf(given), await queue.stats()))
+      return queue.configure(changeOf(changesOf(given), await queue.stats()))
     },
     onSuccess({ secret, publicKey, ...saved }) {
-      edits.restart({ ...stats, ...saved })
+      restart({ ...stats, ...saved })
       if (secret !== undefined) setMade({ secret, publicKey })
       say('Saved.')
     },
@@ -76,12 +75,7 @@ export function Settings({ stats }: { stats: QueueStats }) {
           mutate(new FormData(event.currentTarget))
         }}
       >
-        <fieldset
-          key={edits.key}
-          ref={edits.ref}
-          disabled={!may('manage', 'read')}
-          style={{ display: 'contents' }}
-        >
+        <fieldset key={key} ref={ref} disabled={!may('manage', 'read')} style={{ display: 'contents' }}>
           <TextInput
             name="url"
             label="Target"

@@ -40,15 +40,14 @@ function Existing({ name, close }: { name: string; close: () => void }) {
 
 function Fields({ schedule, close }: { schedule?: Schedule; close: () => void }) {
   const maySave = useMay()('manage', 'publish')
-  const edits = useEdits(schedule, settingsIn)
-  const of = edits.shown
+  const { shown: of, ref, changesOf } = useEdits(schedule, settingsIn)
   const [by, setBy] = useState<string>(of?.everyMs == null ? 'cron' : 'every')
   const [kind, setKind] = useState<string>(of?.target.kind ?? 'queue')
   const { mutate, isPending, error } = useAction({
     mutationFn: (given: FormData) =>
       of === undefined
         ? addSchedule(String(given.get('name')).trim(), settingsIn(given))
-        : changeSchedule(of.name, edits.changesOf(given), settingsIn(given)),
+        : changeSchedule(of.name, changesOf(given), settingsIn(given)),
     onSuccess({ paused, nextTimes = [] }) {
       const times = nextTimes.map((time) => fullTime(new Date(time))).join('; ')
       say(paused ? 'Saved.' : `Saved. Next times: ${times}.`)
@@ -138,7 +137,7 @@ function Fields({ schedule, close }: { schedule?: Schedule; close: () => void })
           { value: 'stream', label: 'Event to a stream' },
         ]}
       />
-      <div className={form.pair} ref={edits.ref}>
+      <div className={form.pair} ref={ref}>
         <TextInput
           name="target"
           label={kind === 'queue' ? 'Queue' : 'Stream'}
