@@ -1,4 +1,4 @@
-// loaded with the first toast
+// loaded beside the first page
 import '@mantine/core/styles/Notification.layer.css'
 import '@mantine/notifications/styles.layer.css'
 

@@ -23,11 +23,8 @@ export function closeIfOutdated(close: () => void): (error: unknown) => void {
   }
 }
 
-/** Most visits need none, so it is not loaded before the first. {@link Toasts} shows it. */
+/** `Toasts` has loaded the code, and shows it. */
 async function show(toast: { message: string; color: string; autoClose?: number }): Promise<void> {
   const { notifications } = await import('./notifications.ts')
   notifications.show({ ...toast, withBorder: true, closeButtonProps: { 'aria-label': 'Close' } })
-  first.dispatchEvent(new Event('toast'))
 }
-
-export const first = new EventTarget()

@@ -1,17 +1,15 @@
-import { lazy, Suspense, useEffect, useState } from 'react'
-import { first } from './toast.ts'
+import { lazy, Suspense } from 'react'
+import { fromServer } from './from-server.ts'
 
 const Notifications = lazy(async () => ({
-  default: (await import('./notifications.ts')).Notifications,
+  default: (await fromServer(() => import('./notifications.ts'))).Notifications,
 }))
 
-/** Where toasts show up, from the first one on. */
+/** Where toasts show up. Their code doesn't hold up the first page, but has to be there before the network fails. */
 export function Toasts() {
-  const [wanted, setWanted] = useState(false)
-  useEffect(() => {
-    const want = (): void => setWanted(true)
-    first.addEventListener('toast', want)
-    return () => first.removeEventListener('toast', want)
-  }, [])
-  return wanted && <Suspense>{<Notifications position="bottom-right" />}</Suspense>
+  return (
+    <Suspense>
+      <Notifications position="bottom-right" />
+    </Suspense>
+  )
 }
