@@ -14,6 +14,11 @@ export const historyWords = {
   suspended: 'Suspended',
   unsuspended: 'Suspension ended',
   secret: 'Signing secret replaced',
+  disabled: 'Disabled',
+  resent: 'Resend started',
+  resendStopped: 'Resend stopped',
+  skipped: 'Waiting events skipped',
+  /** For entries of earlier releases, which don't say which it was. */
   offset: 'Events resent or skipped',
   otherSettings: 'Other settings',
   byPortal: 'In this portal',
@@ -30,11 +35,14 @@ export function describeChange(
   nameOf: (field: string) => string,
 ): string {
   if (type !== 'webhook.updated') return type === 'webhook.created' ? words.created : words.deleted
-  const actions: Record<string, string> = {
-    state: state === 'active' ? words.resumed : words.paused,
+  const { resent, resendStopped, skipped } = words
+  const moves = { resent, resendStopped, skipped }
+  const actions: Record<string, string | undefined> = {
+    state: state === 'active' ? words.resumed : state === 'disabled' ? words.disabled : words.paused,
     suspended: state === 'suspended' ? words.suspended : words.unsuspended,
     secret: words.secret,
-    offset: words.offset,
+    offset: fields.some((field) => field in moves) ? undefined : words.offset,
+    ...moves,
   }
   const settings = [...new Set(fields.filter((field) => !(field in actions)).map(nameOf))]
   const parts = fields.flatMap((field) => actions[field] ?? [])
