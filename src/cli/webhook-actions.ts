@@ -219,7 +219,7 @@ async function seek(
   to: SeekTarget,
 ): Promise<void> {
   const { client, options, flags, style } = call
-  if (flags.dryRun) return estimate(call, id, to)
+  if (flags.dryRun) return estimate(call, id, { ...to, skipRetries: flags.skipRetries })
   const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, call.asUser)
   const webhook = await client.webhooks.get(id, { ...options, countTo: 1_000_000 })
   const waiting = flags.skipRetries ? 0 : webhook.retrying + webhook.blocked
@@ -233,13 +233,17 @@ async function seek(
 
 async function estimate({ client, options, done }: Call, id: string, to: SeekTarget): Promise<void> {
   const found = await client.webhooks.seek(id, { ...to, dryRun: true }, options)
-  const { count, capped, waitMs } = found
+  const { count, capped, waitMs, skipped, skippedCapped } = found
   const time =
     waitMs === null
       ? "The endpoint's pace isn't known yet."
       : `That takes ${capped ? 'at least' : 'about'} ${shortDuration(waitMs)}.`
   const wait = count > 0 ? `, and new events would wait. ${time}` : ''
-  done(found, `${id} would get ${capped ? 'at least ' : ''}${counted(count, 'event')} again${wait}`)
+  const skips =
+    skipped > 0 || skippedCapped
+      ? `\nIt would skip ${skippedCapped ? 'at least ' : ''}${counted(skipped, 'waiting event')}.`
+      : ''
+  done(found, `${id} would get ${capped ? 'at least ' : ''}${counted(count, 'event')} again${wait}${skips}`)
 }
 
 async function stopResend({ client, options, asUser, done, style }: Call, id: string): Promise<void> {

@@ -37,6 +37,7 @@ export const seekBody = body({
   'offset?': integer,
   'time?': time,
   'skipRetries?': boolean,
+  'direction?': oneOf('back', 'forward'),
   'dryRun?': boolean,
 })
 export const deliveryRetryBody = body({ 'early?': boolean })

@@ -1,6 +1,6 @@
 import { boolean, integer, orNull, time, type Fields } from './json-schema.ts'
 
-/** What a `seek` would send again. */
+/** What a `seek` would send again, or skip. */
 export interface ResendEstimate {
   /**
    * The stored events of the webhook's tenant and types that it would go through again, including those that its
@@ -14,6 +14,13 @@ export interface ResendEstimate {
    * webhook's `rateLimit`, and from its latest deliveries. Null: the endpoint's pace isn't known.
    */
   waitMs: number | null
+  /**
+   * The waiting events that it would skip, including those that the `filter` would drop. With `skipRetries`, the retries
+   * that it would give up count too. While a resend runs, this is only an estimate.
+   */
+  skipped: number
+  /** That count has stopped after 100,000 of the tenant's events, so `skipped` is a lower limit. */
+  skippedCapped: boolean
 }
 
 /** A `seek` back whose events haven't all been sent again yet. */
@@ -32,7 +39,7 @@ export interface Resend {
 
 /** Turns a `seek` into a question. */
 export interface DryRunOption {
-  /** Changes nothing, and returns what the seek would send again, as `{ count, capped, waitMs }`. Default: `false`. */
+  /** Changes nothing, and returns what the seek would send again or skip, as `{ count, capped, waitMs, skipped, skippedCapped }`. Default: `false`. */
   dryRun: true
 }
 
@@ -40,6 +47,8 @@ export const estimateFields = {
   count: integer,
   capped: boolean,
   waitMs: orNull(integer),
+  skipped: integer,
+  skippedCapped: boolean,
 } satisfies Fields<ResendEstimate>
 
 export const resendFields = {

@@ -526,6 +526,11 @@ export type SeekTarget = ({ offset: number } | { time: Date }) & {
    * Default: `false`.
    */
   skipRetries?: boolean | undefined
+  /**
+   * Only moves the webhook this way. With `back`, it skips no event that still waits. With `forward`, it starts no resend if
+   * the webhook has already passed that place. Default: either way.
+   */
+  direction?: 'back' | 'forward' | undefined
 }
 
 /** What happens to the events that have waited for a paused or disabled webhook. */

@@ -24,7 +24,7 @@ interface Facts extends Omit<ResendEstimate, 'waitMs'> {
 }
 
 /**
- * Counts what a seek would send again, and changes nothing. One statement.
+ * Counts what a seek would send again or skip, and changes nothing. One statement.
  *
  * @throws NOT_FOUND, INVALID_INPUT, OFFSET_AHEAD
  */
@@ -36,7 +36,7 @@ export async function estimateResend(
 ): Promise<ResendEstimate> {
   assertTarget(id, target)
   const on = executorFor(db, options)
-  const { webhooks, deliveryReceipts } = on.tables
+  const { webhooks, deliveries, deliveryReceipts } = on.tables
   const [row] = await runQuery<{ to: string; last: string; facts: string }>(
     on,
     sql`with found as (
@@ -44,7 +44,9 @@ export async function estimateResend(
         from ${webhooks} w where w.id = ${id}::text
       ), place as materialized (select f.*, ${placeOf(on, target)} as "to" from found f)
       select p."to"::text, ${qualified(on, 'last_offset')}()::text as last, json_build_object(
-          'count', c.o_count, 'capped', c.o_capped, 'format', p.format,
+          'count', c.o_count, 'capped', c.o_capped, 'format', p.format, 'skippedCapped', k.o_capped,
+          'skipped', greatest(0, k.o_count - d.tried - (select count(*) from ${qualified(on, 'sent_events')}(p.id, p.origin, p."to")))
+            + case when ${target.skipRetries ?? false}::boolean then d.waiting else 0 end,
           'rate', least(p.rate_limit::real, case when p.slowdown_ends_at > now() - interval '24 hours' then p.slowed_rate end),
           'requestMs', (
             select avg((l.entry ->> 2)::double precision) from (
@@ -52,13 +54,17 @@ export async function estimateResend(
             cross join lateral json_array_elements(s.entries::json) as l (entry)),
           'serialShare', case p.ordering when 'stream' then 1 when 'none' then 0
             else ${qualified(on, 'busiest_key_share')}(p.stream_id, p.tenant, p."to", p.origin) end)::text as facts
-      from place p cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p."to", p.origin) c`,
+      from place p cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p."to", p.origin) c
+      cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p.origin, p."to") k
+      cross join lateral (
+        select count(*) filter (where d."offset" > p.origin) as tried, count(*) filter (where d.state <> 'dead') as waiting
+        from ${deliveries} d where d.webhook_id = p.id and d."offset" <= p."to") d`,
   )
   if (row === undefined) throw noWebhook()
   if (toNumber(row.to) > toNumber(row.last)) throw offsetAhead(row)
   const facts = JSON.parse(row.facts) as Facts
-  const { count, capped } = facts
-  return { count, capped, waitMs: waitOf(facts) }
+  const { count, capped, skipped, skippedCapped } = facts
+  return { count, capped, waitMs: waitOf(facts), skipped, skippedCapped }
 }
 
 /** The slowest of three limits decides: the rate, the requests that can be open at once, and the order of one key. */

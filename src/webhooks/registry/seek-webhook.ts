@@ -26,9 +26,9 @@ export async function seekWebhook(
   options: TxOption & ByOption = {},
 ): Promise<{ offset: number; waiting: number; isBack: boolean }> {
   assertTarget(id, target)
-  const { skipRetries = false } = target
+  const { skipRetries = false, direction } = target
   const on = executorFor(db, options)
-  const row = await move(on, id, placeOf(on, target), { skipRetries, by: options.by })
+  const row = await move(on, id, placeOf(on, target), { skipRetries, direction, by: options.by })
   if (row === undefined) throw noWebhook()
   if (row.waiting === null) throw offsetAhead(row)
   return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
@@ -41,6 +41,8 @@ export function assertTarget(id: string, target: SeekTarget & { dryRun?: unknown
   for (const flag of ['skipRetries', 'dryRun'] as const)
     if (target[flag] !== undefined && typeof target[flag] !== 'boolean')
       throw invalidInput(flag, 'must be true or false')
+  if (![undefined, 'back', 'forward'].includes(target.direction))
+    throw invalidInput('direction', 'must be back or forward')
 }
 
 export function offsetAhead({ to, last }: Pick<Moved, 'to' | 'last'>): MillraceError {
@@ -72,13 +74,22 @@ async function move(
   on: Executor,
   id: string,
   to: SQL,
-  { skipRetries, resuming, by }: ByOption & { skipRetries: boolean; resuming?: SQL },
+  {
+    skipRetries,
+    direction,
+    resuming,
+    by,
+  }: ByOption & Pick<SeekTarget, 'direction'> & { skipRetries: boolean; resuming?: SQL },
 ): Promise<Moved | undefined> {
   const { webhooks } = on.tables
   // a statement can't change the spans that its function has changed, and those begin here
   const changed = sql`select p.id, least(p."from", p."to", p.resent_after) as place from place p join moved m on m.id = p.id`
   // even a seek to the same place can skip retries, or repeat events
-  const fields = { offset: sql`true`, ...effectsOf(on, skipRetries), ...(resuming && { state: sql`true` }) }
+  const fields = {
+    offset: sql`true`,
+    ...effectsOf(on, skipRetries || direction === 'forward'),
+    ...(resuming && { state: sql`true` }),
+  }
   const [row] = await runQuery<Moved>(
     on,
     sql`with found as (
@@ -102,19 +113,23 @@ async function move(
 }
 
 /** What a move `p` has done, for the history. During a resend, `origin` is where the webhook was before it. */
-function effectsOf(on: Executor, skipRetries: boolean): Record<string, SQL> {
+function effectsOf(on: Executor, isSkip: boolean): Record<string, SQL> {
   return {
     resendStopped: sql`p."from" < p.origin and p."to" >= p.origin`,
     // a skip to the end of a quiet stream can lead back, and yet repeat nothing
-    resent: sql`(p."to" <= p."from" and not ${skipRetries}::boolean) or ${qualified(on, 'resend_of')}(p.id, 1::bigint) is not null`,
-    skipped: sql`p."to" > p.origin or ${skipRetries}::boolean`,
+    resent: sql`(p."to" <= p."from" and not ${isSkip}::boolean) or ${qualified(on, 'resend_of')}(p.id, 1::bigint) is not null`,
+    skipped: sql`p."to" > p.origin or ${isSkip}::boolean`,
   }
 }
 
-/** An SQL expression for the target's offset, at a webhook `f` whose own offset is `"from"`. */
+/** An SQL expression for the target's offset, at a webhook `f` whose own offset is `"from"`, and was `origin` before its resend. */
 export function placeOf(on: Executor, target: SeekTarget): SQL {
-  if ('offset' in target) return sql`${target.offset}::bigint`
-  const place = sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
-  // a customer who resends the last hour in the portal must not lose an older backlog
-  return 'isResend' in target ? sql`least(f."from", ${place})` : place
+  const place =
+    'offset' in target
+      ? sql`${target.offset}::bigint`
+      : sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
+  if (target.direction === undefined) return place
+  if (target.direction === 'back') return sql`least(f."from", ${place})`
+  // after a failover, a webhook can be beyond the last offset
+  return sql`greatest(least(f.origin, ${qualified(on, 'last_offset')}()), ${place})`
 }

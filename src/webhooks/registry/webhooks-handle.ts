@@ -208,7 +208,7 @@ export interface Webhooks {
    * const rotated = await webhooks.rotateSecret(id, { overlapMs: hours(48) })
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption & UserOption): Promise<RotatedSecret>
-  /** Changes nothing, and returns what the seek would send again. */
+  /** Changes nothing, and returns what the seek would send again or skip. */
   seek(
     id: string,
     target: SeekTarget & DryRunOption,
@@ -228,7 +228,7 @@ export interface Webhooks {
    * // replay the last six hours
    * const time = new Date(Date.now() - hours(6))
    * const { count, waitMs } = await webhooks.seek(id, { time, dryRun: true })
-   * await webhooks.seek(id, { time })
+   * await webhooks.seek(id, { time, direction: 'back' })
    */
   seek(id: string, target: SeekTarget, options?: TxOption & UserOption): Promise<number>
   /**

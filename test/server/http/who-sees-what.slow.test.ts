@@ -195,7 +195,13 @@ it("W23: a portal counts, starts and stops a resend, and sees nothing of other c
   const { webhooks } = clientOf((await client.createPortalLink(own)).url.split('#token=')[1]!)
   const before = await webhooks.get(id)
   const time = new Date(0)
-  expect(await webhooks.seek(id, { time, dryRun: true })).toEqual({ count: 2, capped: false, waitMs: 2_000 })
+  expect(await webhooks.seek(id, { time, dryRun: true })).toEqual({
+    count: 2,
+    capped: false,
+    waitMs: 2_000,
+    skipped: 0,
+    skippedCapped: false,
+  })
   await webhooks.seek(id, { time })
   expect((await webhooks.get(id)).resend).toMatchObject({ total: 2, left: 2 })
   expect(await webhooks.stopResend(id)).toEqual(before)

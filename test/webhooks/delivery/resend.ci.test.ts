@@ -62,6 +62,41 @@ it('a dry run counts the events of its tenant and types, and changes nothing', a
   expect(await arriving()).toEqual([])
 })
 
+it('a dry run counts what a seek skips and gives up', async () => {
+  const { platform, webhooks, id, publish, pause, states } = await start(2, {}, [1])
+  platform.endpoints.answer = () => ({ status: 500 })
+  await publish(2, 3)
+  await platform.advance(5_000)
+  await pause()
+  await publish(4, 5, 6)
+  await platform.publish([{ data: 9, tenant: 'other' }])
+  await platform.advance(3_000)
+  const { offset } = (await webhooks.deliveries(id)).deliveries[1]!
+  const skipped = async (skipRetries: boolean): Promise<number> =>
+    (await webhooks.seek(id, { offset, skipRetries, dryRun: true })).skipped
+  expect([await skipped(false), await skipped(true)]).toEqual([2, 4])
+  await webhooks.seek(id, { offset, skipRetries: true })
+  expect(await states()).toBe('delivered dead dead dead skipped skipped waiting')
+})
+
+it('a seek with a direction never moves the other way', async () => {
+  const { platform, webhooks, id, publish, pause, arriving } = await start(2)
+  await pause()
+  await publish(2, 3)
+  await platform.advance(3_000)
+  await webhooks.seek(id, { time: new Date('2999-01-01'), direction: 'back' })
+  await webhooks.seek(id, { offset: 0, direction: 'forward' })
+  // a resend that has not begun is as far back as it gets, and the skip only ends it
+  await webhooks.seek(id, { offset: 0, direction: 'back' })
+  expect((await webhooks.get(id)).resend).toMatchObject({ total: 2 })
+  await webhooks.seek(id, { offset: 0, direction: 'forward' })
+  await webhooks.resume(id)
+  expect(await arriving()).toEqual([2, 3])
+  await expect(webhooks.seek(id, { offset: 0, direction: 'up' as never })).rejects.toMatchObject({
+    details: { field: 'direction' },
+  })
+})
+
 it.for([{}, { rateLimit: 2 }])('a dry run says how long a new event then waits (%o)', async (input) => {
   const { platform, webhooks, id, publish } = await start(30, input)
   const { waitMs } = await webhooks.seek(id, { offset: 0, dryRun: true })
@@ -76,11 +111,17 @@ it('a dry run says when it has stopped counting, and when it knows no pace', asy
   const { platform, webhooks, id } = await start(1, { paused: true })
   await platform.sql(`insert into millrace.events (stream_id, "offset", type, tenant, data, published_at)
     select stream_id, nextval('millrace.event_offset'), type, tenant, data, now() from millrace.events, generate_series(1, 100000) where type = 'made'`)
+  expect(await webhooks.seek(id, { time: new Date('2999-01-01'), dryRun: true })).toMatchObject({
+    skipped: 100_000,
+    skippedCapped: true,
+  })
   await webhooks.seek(id, { time: new Date('2999-01-01') })
   expect(await webhooks.seek(id, { offset: 0, dryRun: true })).toEqual({
     count: 100_000,
     capped: true,
     waitMs: null,
+    skipped: 0,
+    skippedCapped: false,
   })
   await webhooks.seek(id, { offset: 0 })
   expect((await webhooks.get(id)).resend).toMatchObject({

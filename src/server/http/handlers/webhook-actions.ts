@@ -167,11 +167,14 @@ function sign({ db, delivery, ports, sealer }: AppOptions): Handler<'POST /v1/we
   }
 }
 
-function targetOf({ offset, time, skipRetries }: Described<typeof seekBody>, view: View): SeekTarget {
-  if (offset !== undefined && time === undefined) return { offset: view.offsets.find(offset), skipRetries }
-  const isResend = view.isPortal && skipRetries === false
+function targetOf(body: Described<typeof seekBody>, view: View): SeekTarget {
+  const { offset, time, skipRetries, direction } = body
+  if (offset !== undefined && time === undefined)
+    return { offset: view.offsets.find(offset), skipRetries, direction }
+  // a customer who resends the last hour in the portal must not lose an older backlog
+  const usual = view.isPortal && skipRetries === false ? 'back' : undefined
   if (time !== undefined && offset === undefined)
-    return { time: timeOf('time', time), skipRetries, ...(isResend && { isResend }) }
+    return { time: timeOf('time', time), skipRetries, direction: direction ?? usual }
   throw invalidInput('offset', 'or time is required, not both')
 }
 

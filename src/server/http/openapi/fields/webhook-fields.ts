@@ -60,7 +60,9 @@ export function webhookFields(): RouteHelps {
       offset: 'continue after this offset. Pass either `offset` or `time`',
       time: 'continue with the first event that was published at or after this time',
       skipRetries: 'earlier events that wait for a retry become dead letters',
-      dryRun: 'change nothing, and return what the seek would send again as `estimate`',
+      direction:
+        'only move this way: `back` never skips, and `forward` never starts a resend (default: either way)',
+      dryRun: 'change nothing, and return what the seek would send again or skip as `estimate`',
     },
     'POST /v1/webhooks/:id/redrive': {
       since: 'only events that became dead letters at or after this time',

@@ -54,7 +54,7 @@ export const webhookNotes = {
     'Sends every event after the new position, even if it was sent before. That includes the retries and dead ' +
       "letters beyond that position. New events wait behind such a resend, and the webhook's `resend` shows its progress.",
     'With `dryRun`, `estimate` has the `count` of events to send again, and `waitMs`: about how long they would take, or null if ' +
-      "the endpoint's pace isn't known. `capped` says that the count has stopped early. `offset` and `waiting` then describe the unchanged webhook.",
+      "the endpoint's pace isn't known. `capped` says that the count has stopped early. `skipped` and `skippedCapped` count the waiting events that it would skip. `offset` and `waiting` then describe the unchanged webhook.",
     '`waiting` counts the earlier events that are still to be retried. `skipRetries` makes them dead letters.',
     "With a portal's token and `skipRetries: false`, a `time` only moves it back.",
   ],
