@@ -38,10 +38,10 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
       .poll(() => page.locator('td + td').allInnerTexts())
       .toEqual(
         [
-          [`Changed: url, types\nFrom ${url}/\nTo ${url}/new`, 'Portal link (customer)'],
+          [`Changed: URL, Event types\nFrom ${url}/\nTo ${url}/new`, 'Portal link (customer)'],
           ['Resumed', 'Portal link (customer)'],
           ['Paused', `API key ${keyName}`],
-          [expect.stringContaining('rateLimit'), 'API key root'],
+          [expect.stringContaining('Requests per second'), 'API key root'],
           [`Created\nWith ${url}/`, 'Portal link (customer)'],
         ].flat(),
       )

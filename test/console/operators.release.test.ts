@@ -86,7 +86,7 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
     const asked: string[] = []
     typed.on('request', (request) => asked.push(request.url()))
     await button(typed, 'Skip and resume').click()
-    await typed.getByRole('dialog').getByText('Waiting events: 2.').waitFor()
+    await typed.getByRole('dialog').getByText('Events that will be skipped: 2.').waitFor()
     await button(typed, 'Cancel').click()
     expect(asked.join()).not.toContain('countTo')
     const page = await site.open(`/webhooks/${all.id}`)

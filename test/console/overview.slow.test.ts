@@ -51,7 +51,7 @@ describe.skipIf(!hasBrowser)('the console of somebody who only sends webhooks', 
     'names the problem of a flaky webhook on %s',
     async (path) => {
       const flaky = row(await site.open(path), 'initech')
-      await expect.poll(() => flaky.innerText()).toContain('Recent attempts failed')
+      await expect.poll(() => flaky.innerText()).toContain('Failures in the last hour')
     },
   )
 
@@ -97,6 +97,7 @@ describe.skipIf(!hasBrowser)('the console of somebody who only sends webhooks', 
     await client.webhooks.pause(id)
     await client.stream('events').publish({ type: 'order.made', tenant: 'globex', data: 2 })
     await button(page, 'Skip and resume').press('Enter')
+    await page.getByText('Events that will be skipped: 1.').waitFor()
     await button(page.getByRole('dialog'), 'Skip and resume').press('Enter')
     await page.getByText('This webhook is paused').waitFor({ state: 'detached' })
     await expect.poll(() => hasFocusInPage(page)).toBe(true)

@@ -7,10 +7,10 @@ describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
   let site: TestConsole
   let id: string
 
-  async function openDialog(): Promise<Page> {
-    const page = await site.open(`/webhooks/${id}`)
+  async function openDialog(name = 'Send again', of = id): Promise<Page> {
+    const page = await site.open(`/webhooks/${of}`)
     await button(page, 'More').press('Enter')
-    await page.getByRole('menuitem', { name: 'Send again or skip' }).press('Enter')
+    await page.getByRole('menuitem', { name }).press('Enter')
     return page
   }
 
@@ -28,11 +28,11 @@ describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
     const page = await openDialog()
     await page.getByLabel('Published since').fill('2020-01-01T00:00')
     await page
-      .getByText(/sends 600 events again\. New events wait .*about 10\sminutes.*drops known ids/)
+      .getByText(/sends 600 events again\. .*about 10\sminutes.*with its key.*drops known ids/)
       .waitFor()
     expect((await client.webhooks.get(id)).resend).toBeNull()
     await expectReadable(page)
-    await button(page, 'Start from there').press('Enter')
+    await button(page, 'Send again').press('Enter')
     await page.getByText(/\d+ of 600 left/).waitFor()
     await page.getByRole('progressbar', { name: 'Resend' }).waitFor()
     await expectReadable(page)
@@ -52,14 +52,43 @@ describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
     const page = await openDialog()
     let estimate: object = { count: 100_000, capped: true, waitMs: 5_000_000 }
     await page.route('**/seek', (route) => route.fulfill({ json: { offset: 0, waiting: 0, estimate } }))
-    expect(await button(page, 'Start from there').isDisabled()).toBe(true)
+    expect(await button(page, 'Send again').isDisabled()).toBe(true)
     await page.getByLabel('Published since').fill('2020-01-01T00:00')
     await page
       .getByText(/more than 100,000 events again\. Counting has stopped.*more than 83\sminutes/)
       .waitFor()
     estimate = { count: 1, capped: false, waitMs: null }
     await page.getByLabel('Published since').fill('2021-01-01T00:00')
-    await page.getByText(/sends 1 event again\. New events wait.*no estimate/).waitFor()
+    await page.getByText(/sends 1 event again\. .*no estimate/).waitFor()
+    expectClean(page)
+  })
+
+  it('skips nothing of a backlog, and a skip drops only what it has counted', async () => {
+    const { client, world } = site
+    const paused = await world.webhook({ stream: 'late', paused: true })
+    await world.publish([null, null, null, null, null], 'late')
+    await world.sql(`update millrace.events set published_at = '2020-01-01' where type = 'order.created'`)
+    await world.publish([null, null, null], 'late')
+    const resend = await openDialog('Send again', paused.id)
+    await resend.getByLabel('Published since').fill('2021-01-01T00:00')
+    await resend.getByText('There is nothing to send again').waitFor()
+    expect(await button(resend, 'Send again').isDisabled()).toBe(true)
+
+    const page = await openDialog('Skip events', paused.id)
+    await page.getByText('Events that will be skipped: 8.').waitFor()
+    await page.getByText('By time').click()
+    await page.getByLabel('Published before').fill('2021-01-01T00:00')
+    await page.getByText('Events that will be skipped: 5.').waitFor()
+    await expectReadable(page)
+    await page.getByLabel('Published before').fill('2999-01-01T00:00')
+    await page.getByText('Events that will be skipped: 8.').waitFor()
+    await world.publish([null], 'late')
+    await expect.poll(() => client.webhooks.get(paused.id)).toMatchObject({ unread: 9 })
+    await button(page, 'Skip').click()
+    await page.getByText('The events were skipped.').waitFor()
+    expect(await client.webhooks.get(paused.id)).toMatchObject({ unread: 1 })
+    await page.getByRole('link', { name: 'History' }).click()
+    await page.getByText('Waiting events skipped').waitFor()
     expectClean(page)
   })
 })

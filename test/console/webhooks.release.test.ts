@@ -58,6 +58,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     const large = await client.stream(stream).publish({ type: 'parcel.weighed', data: 2 })
     const page = await site.open(`/webhooks/${id}?event=${large.offset}`)
     await button(page, 'Give up').click()
+    await button(page, 'Give up 1 event').click()
     await page.getByRole('dialog').getByText('None: given up.').waitFor()
     await page.keyboard.press('Escape')
     world.receiver.answer({ status: 200 })
@@ -80,7 +81,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
-  it('says how many retries a seek leaves, and skips them', async () => {
+  it('only skips retries if asked to, and counts them', async () => {
     const { client, world } = site
     world.receiver.answer({ status: 500 })
     const { id } = await client.webhooks.create({
@@ -92,18 +93,13 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 1, blocked: 1 })
     world.receiver.answer({ status: 200 })
     const page = await site.open(`/webhooks/${id}`)
-    for (const [skips, said] of [
-      [false, /2 events still wait for a retry. The webhook continues/],
-      [true, /Earlier retries were given up/],
-    ] as const) {
-      await button(page, 'More').click()
-      await page.getByRole('menuitem', { name: 'Send again or skip…' }).click()
-      if (skips) await page.getByText('From now on').click()
-      else await page.getByLabel('Published since').fill('2999-01-01T00:00')
-      await page.getByLabel('Skip earlier retries').setChecked(skips)
-      await button(page, 'Start from there').click()
-      await page.getByText(said).waitFor()
-    }
+    await button(page, 'More').click()
+    await page.getByRole('menuitem', { name: 'Skip events' }).click()
+    await page.getByText('There is nothing to skip.').waitFor()
+    await page.getByLabel('Also skip retries').check()
+    await page.getByText('Events that will be skipped: 2. This includes retries').waitFor()
+    await button(page, 'Skip').click()
+    await page.getByText('The events were skipped.').waitFor()
     expect(await client.webhooks.get(id)).toMatchObject({ retrying: 0, blocked: 0, dead: 2 })
     await client.webhooks.delete(id)
     expectClean(page)

@@ -5,7 +5,10 @@ import { isLate } from './is-late.ts'
 import { Status } from './status.tsx'
 import { Since, useNow } from './when.tsx'
 
-/** How a webhook does, in a few words. */
+/** The server's problem `flaky`, which lasts for an hour after the endpoint has recovered. */
+export const flakyWords = 'Failures in the last hour'
+
+/** How a webhook does, in a few words. @param isFlaky its last attempts say so */
 export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
   const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs, resend, problems } = webhook
   const now = useNow()
@@ -28,7 +31,8 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
   if (resend) return <Status tone="warn">Resending</Status>
   if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
   if (dead > 0) return <Status tone="warn">{deliveryCount(webhook, 'dead')} given up</Status>
-  if (isFlaky || problems?.includes('flaky')) return <Status tone="warn">Recent attempts failed</Status>
+  if (isFlaky) return <Status tone="warn">Recent attempts failed</Status>
+  if (problems?.includes('flaky')) return <Status tone="warn">{flakyWords}</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
 }
 

@@ -84,12 +84,12 @@ async function replay({ page, isPortal, isStopped, events }: Visit): Promise<Pla
       sends: events,
     }
   await button(page, 'More').click()
-  await page.getByRole('menuitem', { name: 'Send again or skip' }).click()
+  await page.getByRole('menuitem', { name: 'Send again' }).click()
   await page.getByLabel('Published since').fill('2020-01-01T00:00')
   return {
-    target: button(page, 'Start from there'),
+    target: button(page, 'Send again'),
     isOffered: true,
-    says: isStopped ? 'Nothing is sent until the webhook is resumed.' : 'continues after offset',
+    says: isStopped ? 'Nothing is sent until the webhook is resumed.' : 'queued to be sent again',
     sends: isStopped ? [] : events,
     leaves: { dead: 0, retrying: 0 },
   }
@@ -124,6 +124,7 @@ export const buttons = {
     return {
       target: button(visit.page, 'Give up'),
       isOffered: event.fate === 'retrying',
+      confirm: async () => !visit.isPortal && inDialog(visit.page, 'Give up 1 event'),
       says: visit.isPortal ? 'We have stopped trying.' : `Event ${event.offset} was given up.`,
       sends: visit.isStopped ? [] : behind(visit, event),
       leaves: { dead: visit.having('dead').length + 1 },

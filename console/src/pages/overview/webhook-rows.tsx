@@ -9,6 +9,7 @@ import { slowdownAdvice } from '../../parts/slowdown-advice.ts'
 import { Status } from '../../parts/status.tsx'
 import { TenantName } from '../../parts/tenant-link.tsx'
 import { isChat } from '../../parts/webhook-formats.ts'
+import { flakyWords } from '../../parts/webhook-state.tsx'
 import { Since, useNow, When } from '../../parts/when.tsx'
 import css from './overview.module.css'
 
@@ -35,7 +36,7 @@ const problems: Record<Troubled['problem'], (since: string) => { state: ReactNod
       </>
     ),
   }),
-  flaky: () => ({ state: 'Recent attempts failed', detail: 'Both failures and successes in the last hour' }),
+  flaky: () => ({ state: flakyWords, detail: 'Some attempts have failed, and others have succeeded' }),
   retrying: (since) => ({
     state: 'Retrying',
     detail: (

@@ -2,13 +2,13 @@ import { Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import IconCheck from '@tabler/icons-react/icons/IconCheck'
-import { useState, type ReactNode } from 'react'
+import { useContext, useState, type ReactNode } from 'react'
 import { client, hasCode } from '../../api.ts'
 import { baseUrl, isInApp } from '../../base.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import { Page } from '../../parts/page.tsx'
-import { sayProblem } from '../../parts/toast.ts'
-import { useOwnTenant, useMay } from '../../shell/grant.ts'
+import { say, sayProblem } from '../../parts/toast.ts'
+import { GrantContext, useOwnTenant, useMay } from '../../shell/grant.ts'
 import { Arrivals } from './arrivals.tsx'
 import { useArrivals, type Arrival } from './use-arrivals.ts'
 import css from './start.module.css'
@@ -76,6 +76,13 @@ await db.transaction(async (tx) => {
   )
 })`
 
+/** Like `useMay`, for a key that may be limited to other streams. */
+function useMayHere(): ReturnType<typeof useMay> {
+  const { streams, streamPrefix } = useContext(GrantContext)
+  const may = useMay()
+  return (streams?.includes(stream) ?? true) && stream.startsWith(streamPrefix ?? '') ? may : () => false
+}
+
 function Step({ title, done, children }: { title: string; done: boolean; children: ReactNode }) {
   return (
     <li className={css.step} data-done={done || undefined}>
@@ -90,7 +97,7 @@ function Step({ title, done, children }: { title: string; done: boolean; childre
 
 function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (secret: string) => void }) {
   const { done, hasReceiver, onSecret } = props
-  const may = useMay()
+  const may = useMayHere()
   const url = `${baseUrl}/receiver`
   const allTenants = useOwnTenant() === null
   const { mutate, isPending } = useAction({
@@ -127,9 +134,10 @@ function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (sec
 }
 
 function PublishEvent({ done, ready }: { done: boolean; ready: boolean }) {
-  const may = useMay()
+  const may = useMayHere()
   const { mutate, isPending } = useAction({
     mutationFn: () => client.stream(stream).publish(event),
+    onSuccess: () => say('Published.'),
     onError: sayProblem,
   })
   return (

@@ -3,7 +3,7 @@ import { Button, Checkbox, Group, Menu, Stack } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import IconChevronDown from '@tabler/icons-react/icons/IconChevronDown'
 import { useState } from 'react'
-import { client, type Webhook } from '../../api.ts'
+import { client, hasCode, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
 import { fullTime } from '../../parts/format.ts'
@@ -11,9 +11,12 @@ import { NewSecret } from '../../parts/new-secret.tsx'
 import { problemText } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
+import { useWaiting } from '../../parts/use-waiting.ts'
+import { deliveryCount } from '../../parts/webhook-state.tsx'
 import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Replay } from './replay.tsx'
+import { SkipEvents } from './skip.tsx'
 import { TestButton } from './test-button.tsx'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
@@ -23,7 +26,7 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
   const { id, state, suspended } = webhook
   const afterResuming = useStandstill({ ...webhook, state: 'active' })
   const may = useMay()
-  const [open, setOpen] = useState<'replay' | 'secret' | 'delete'>()
+  const [open, setOpen] = useState<'replay' | 'skip' | 'secret' | 'delete'>()
   const close = (): void => setOpen(undefined)
   if (!may('manage')) return null
   return (
@@ -54,7 +57,8 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
         <Menu.Dropdown>
           {may('read') && (
             <>
-              <Menu.Item onClick={() => setOpen('replay')}>Send again or skip…</Menu.Item>
+              <Menu.Item onClick={() => setOpen('replay')}>Send again…</Menu.Item>
+              <Menu.Item onClick={() => setOpen('skip')}>Skip events…</Menu.Item>
               {!isChat(webhook) && <Menu.Item onClick={() => setOpen('secret')}>Rotate secret…</Menu.Item>}
             </>
           )}
@@ -63,14 +67,17 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
           </Menu.Item>
         </Menu.Dropdown>
       </Menu>
-      <Dialog opened={open === 'replay'} onClose={close} title="Send events again, or skip them">
+      <Dialog opened={open === 'replay'} onClose={close} title="Send events again">
         <Replay webhook={webhook} close={close} />
+      </Dialog>
+      <Dialog opened={open === 'skip'} onClose={close} title="Skip waiting events">
+        <SkipEvents webhook={webhook} close={close} />
       </Dialog>
       <Dialog opened={open === 'secret'} onClose={close} title="Rotate secret">
         <Rotation id={id} isOwn={hasOwnFormat(webhook)} />
       </Dialog>
       <Dialog opened={open === 'delete'} onClose={close} title="Delete this webhook?">
-        <Remove id={id} close={close} />
+        <Remove webhook={webhook} close={close} />
       </Dialog>
     </>
   )
@@ -127,10 +134,15 @@ function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
   )
 }
 
-function Remove({ id, close }: { id: string; close: () => void }) {
+function Remove({ webhook, close }: { webhook: Webhook; close: () => void }) {
+  const waiting = useWaiting(client, webhook)
   const navigate = useNavigate()
   const { mutate, isPending, error } = useAction({
-    mutationFn: () => client.webhooks.delete(id),
+    mutationFn: () =>
+      client.webhooks.delete(webhook.id).catch((problem: unknown) => {
+        // it is gone, by an earlier press or by somebody else
+        if (!hasCode(problem, 'NOT_FOUND')) throw problem
+      }),
     onSuccess() {
       say('Deleted.')
       void navigate({ to: '/webhooks' })
@@ -138,15 +150,23 @@ function Remove({ id, close }: { id: string; close: () => void }) {
   })
   return (
     <Stack gap="md">
+      {webhook.unread + webhook.dead > 0 && (
+        <p>
+          <b>
+            Waiting events: {waiting}. Given up: {deliveryCount(webhook, 'dead')}.
+          </b>{' '}
+          These will never be sent to this webhook.
+        </p>
+      )}
       <p>
         This also deletes its log, and its list of events that were given up. The events stay in the stream.
       </p>
       {error !== null && <p role="alert">{problemText(error)}</p>}
       <Group justify="flex-end" gap="xs">
-        <Button variant="default" onClick={close}>
+        <Button variant="default" onClick={close} disabled={isPending}>
           Cancel
         </Button>
-        <Button color="red" loading={isPending} onClick={() => mutate()}>
+        <Button color="red" loading={isPending} disabled={waiting === '…'} onClick={() => mutate()}>
           Delete
         </Button>
       </Group>

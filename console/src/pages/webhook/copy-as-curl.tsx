@@ -4,6 +4,7 @@ import { client, type Webhook } from '../../api.ts'
 import { CurlDetails, CurlForm } from '../../parts/curl-form.tsx'
 import { curlWords as words } from '../../parts/curl-words.ts'
 import form from '../../parts/form.module.css'
+import { problemText } from '../../parts/states.tsx'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
 
@@ -22,7 +23,7 @@ export function CopyAsCurl({ webhook, offset }: { webhook: Webhook; offset: numb
             </Button>
             {error && (
               <p className={form.problem} role="alert">
-                {error.message}
+                {problemText(error)}
               </p>
             )}
           </>

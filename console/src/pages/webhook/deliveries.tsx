@@ -117,6 +117,7 @@ function Nothing(props: {
       actions={!isFiltered && <PublishButton stream={webhook.stream} tenant={webhook.tenant} />}
     >
       Events of the stream show up here, with the state of their delivery.
+      {webhook.lastTest && ' Test events don’t.'}
     </Empty>
   )
 }

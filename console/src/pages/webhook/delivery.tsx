@@ -148,7 +148,16 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
               </Action>
             )}
             {(state === 'retrying' || state === 'waiting') && (
-              <Action run={() => client.webhooks.giveUp(id, offset)} done={`Event ${offset} was given up.`}>
+              <Action
+                run={() => client.webhooks.giveUp(id, offset)}
+                done={`Event ${offset} was given up.`}
+                ask={{
+                  title: `Give up on event ${offset}?`,
+                  body: 'This gives up 1 event. It is no longer sent, and the events behind it go on. You can send it later, as long as the stream keeps it.',
+                  confirm: 'Give up 1 event',
+                  danger: true,
+                }}
+              >
                 Give up
               </Action>
             )}

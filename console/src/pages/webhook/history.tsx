@@ -3,6 +3,7 @@ import { Link } from '@tanstack/react-router'
 import IconHistory from '@tabler/icons-react/icons/IconHistory'
 import type { ReactNode } from 'react'
 import { client } from '../../api.ts'
+import { credentialWords } from '../../parts/credential-words.ts'
 import { fullTime, shortTime } from '../../parts/format.ts'
 import { describeChange, historyWords, type HistoryEntry } from '../../parts/history-words.ts'
 import { More } from '../../parts/more.tsx'
@@ -18,6 +19,30 @@ const kinds = {
   login: 'Login',
   library: 'Application code',
   system: 'Millrace',
+}
+
+/** The labels of the form, and like names for the settings that only the API has. */
+const names: Partial<Record<string, string>> = {
+  url: 'URL',
+  description: 'Description',
+  types: 'Event types',
+  filter: 'Filter',
+  maxAttempts: 'Attempts',
+  scheduleMs: 'Retry schedule',
+  jitterPercent: 'Jitter',
+  giveUpOn: 'Give up on',
+  disableAfterMs: 'Disable after',
+  timeoutMs: 'Time limit',
+  rateLimit: 'Requests per second',
+  headers: 'Custom headers',
+  eventHeaders: 'Headers of events',
+  headerPrefix: 'Header prefix',
+  secretHeaders: credentialWords.headers,
+  auth: credentialWords.auth,
+  logAnswers: 'Log successful responses',
+  metadata: 'Metadata',
+  allTenants: 'Meant for all tenants',
+  expiresAt: 'End of the subscription',
 }
 
 /** Who has changed the webhook, and when. */
@@ -72,7 +97,8 @@ function List({ entries }: { entries: HistoryEntry[] }): ReactNode {
           <tr key={entry.next}>
             <td title={fullTime(new Date(entry.at))}>{shortTime(new Date(entry.at))}</td>
             <td>
-              {describeChange(entry, historyWords, (field) => field)}
+              {describeChange(entry, historyWords, (field) => names[field] ?? historyWords.otherSettings)}
+              {entry.reason && `: ${entry.reason}`}
               {entry.url && <UrlChange {...entry.url} />}
             </td>
             <td>

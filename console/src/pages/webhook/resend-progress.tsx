@@ -8,8 +8,16 @@ import css from './webhook.module.css'
 
 type Resend = NonNullable<Webhook['resend']>
 
+/** What a resend means for new events, by the webhook's `ordering`. */
+export const delayWords: Record<Webhook['ordering'], string> = {
+  stream: 'All new events wait until the resend is done.',
+  key: 'A new event waits for the resent events with its key. Others don’t have to, but a large resend delays them too.',
+  none: 'New events don’t have to wait, but a large resend delays them.',
+}
+
 /** How far a resend has come, and the button that stops it. */
-export function ResendProgress({ id, resend }: { id: string; resend: Resend }): ReactNode {
+export function ResendProgress({ webhook, resend }: { webhook: Webhook; resend: Resend }): ReactNode {
+  const { id, ordering } = webhook
   // the webhook's own count stops early, and would seem to stand still
   const { data } = useQuery({
     queryKey: ['resend', id, resend.startedAt],
@@ -21,8 +29,8 @@ export function ResendProgress({ id, resend }: { id: string; resend: Resend }): 
   return (
     <Notice title="Events are being sent again" tone="warn">
       <p aria-live="off">
-        {atLeast(left, leftCapped)} of {atLeast(total, totalCapped)} left. New events wait until the resend is
-        done. It started on {fullTime(new Date(startedAt))}.
+        {atLeast(left, leftCapped)} of {atLeast(total, totalCapped)} left. {delayWords[ordering]} It started
+        on {fullTime(new Date(startedAt))}.
       </p>
       {!leftCapped && !totalCapped && (
         <progress className={css.progress} max={total} value={total - left} aria-label="Resend" />

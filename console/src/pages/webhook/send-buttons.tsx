@@ -1,12 +1,15 @@
+import { Button } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import { client, type Scope, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { Dialog } from '../../parts/dialog.tsx'
 import { english, recoveryWords } from '../../parts/health-words.ts'
 import { recover, undeliveredCount } from '../../parts/recovery.ts'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
-import { useWaiting } from '../../parts/use-waiting.ts'
 import { deliveryCount } from '../../parts/webhook-state.tsx'
+import { useMay } from '../../shell/grant.ts'
+import { SkipAndResume } from './skip.tsx'
 
 const scopes: Scope[] = ['manage', 'read']
 
@@ -14,7 +17,8 @@ const scopes: Scope[] = ['manage', 'read']
 export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
   const { id, state, unread, dead } = webhook
   const standstill = useStandstill({ ...webhook, state: 'active' })
-  const waiting = useWaiting(client, webhook)
+  const may = useMay()
+  const [isSkipping, setSkipping] = useState(false)
   const [progress, setProgress] = useState<string>()
   if (standstill !== null) return <p>{standstill}</p>
   const withDead = {
@@ -23,12 +27,6 @@ export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
       progress ??
       `This includes the events that were given up (${deliveryCount(webhook, 'dead')}), which get a new set of attempts.`,
     confirm: 'Send',
-  }
-  const skipping = {
-    title: 'Skip the waiting events?',
-    body: `Waiting events: ${waiting}. Only new events are sent, and retries are given up. You can send the others later, as long as the stream keeps them.`,
-    confirm: 'Skip and resume',
-    danger: true,
   }
   return (
     <>
@@ -56,16 +54,14 @@ export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
         </Action>
       )}
       {dead === 0 && progress}
-      {state !== 'active' && unread > 0 && (
-        <Action
-          scopes={scopes}
-          run={() => client.webhooks.resume(id, { skipWaiting: true })}
-          done="Resumed. New events are sent."
-          ask={skipping}
-        >
+      {state !== 'active' && unread > 0 && may(...scopes) && (
+        <Button variant="default" onClick={() => setSkipping(true)}>
           Skip and resume
-        </Action>
+        </Button>
       )}
+      <Dialog opened={isSkipping} onClose={() => setSkipping(false)} title="Skip the waiting events?">
+        <SkipAndResume webhook={webhook} close={() => setSkipping(false)} />
+      </Dialog>
     </>
   )
 }

@@ -1,10 +1,10 @@
 import { Button } from '@mantine/core'
-import { useState } from 'react'
+import { useEffect, useEffectEvent } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
-import { hasCredentials } from '../../parts/credentials-form.ts'
 import form from '../../parts/form.module.css'
 import { Panel } from '../../parts/page.tsx'
+import { useEdits } from '../../parts/use-edits.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
@@ -19,21 +19,21 @@ const orders = {
 
 /** What of a webhook can be changed. */
 export function Settings({ webhook }: { webhook: Webhook }) {
-  const may = useMay()
+  const mayChange = useMay()('manage', 'read')
   const { id, ordering, format, signature, publicKey } = webhook
-  // what the fields began with: the webhook may have been changed elsewhere since
-  const [shown, setShown] = useState(webhook)
-  const [round, setRound] = useState(0)
+  const edits = useEdits(webhook, changeOf)
   const { mutate, isPending, error } = useAction({
-    mutationFn: async (given: FormData) => client.webhooks.update(id, differences(changeOf(given), shown)),
-    onSuccess(next, given) {
-      const typed = changeOf(given)
-      // if a field kept its old text, the next save would undo what was changed elsewhere
-      if (hasCredentials(typed) || Object.keys(differences(typed, next)).length > 0) setRound(round + 1)
-      setShown(next)
+    mutationFn: async (given: FormData) => client.webhooks.update(id, edits.changesOf(given)),
+    onSuccess(next) {
+      edits.restart(next)
       say('Saved.')
     },
   })
+  const follow = useEffectEvent((stored: string) => {
+    if (stored !== settingsOf(edits.shown) && !edits.hasChanges()) edits.restart(webhook)
+  })
+  const stored = settingsOf(webhook)
+  useEffect(() => follow(stored), [stored])
   const problems = useProblems(error, webhookFields)
   return (
     <Panel title="Settings">
@@ -44,23 +44,25 @@ export function Settings({ webhook }: { webhook: Webhook }) {
           mutate(new FormData(event.currentTarget))
         }}
       >
-        <fieldset disabled={!may('manage', 'read')} style={{ display: 'contents' }}>
-          <WebhookFields key={round} of={shown} problemAt={problems.at} />
-          <p className={form.note}>
-            {orders[ordering]} Bodies are in the format <code>{format}</code>, signed with{' '}
-            <code>{signature}</code>. To change these, add another webhook.
+        <fieldset key={edits.key} ref={edits.ref} disabled={!mayChange} style={{ display: 'contents' }}>
+          <WebhookFields of={edits.shown} problemAt={problems.at} />
+        </fieldset>
+        <p className={form.note}>
+          {orders[ordering]} Bodies are in the format <code>{format}</code>, signed with{' '}
+          <code>{signature}</code>. To change these, add another webhook.
+        </p>
+        {problems.rest !== null && (
+          <p className={form.problem} role="alert">
+            {problems.rest}
           </p>
-          {problems.rest !== null && (
-            <p className={form.problem} role="alert">
-              {problems.rest}
-            </p>
-          )}
+        )}
+        {mayChange && (
           <div>
             <Button type="submit" loading={isPending}>
               Save
             </Button>
           </div>
-        </fieldset>
+        )}
       </form>
       {publicKey !== undefined && (
         <div className={form.form}>
@@ -76,9 +78,8 @@ export function Settings({ webhook }: { webhook: Webhook }) {
   )
 }
 
-/** Only what was edited, so that nothing else is overwritten. */
-function differences(change: ReturnType<typeof changeOf>, from: Webhook): Partial<typeof change> {
-  const isEdited = ([name, value]: [string, unknown]): boolean =>
-    JSON.stringify(value) !== JSON.stringify(from[name as keyof Webhook])
-  return Object.fromEntries(Object.entries(change).filter(isEdited))
+/** Changes when somebody else changes what the form shows. A form without edits then follows. */
+function settingsOf(webhook: Webhook): string {
+  const names = [...webhookFields, 'secretHeaderNames', 'logAnswers', 'allTenants']
+  return JSON.stringify(names.map((name) => webhook[name as keyof Webhook]))
 }

@@ -7,7 +7,9 @@ import { Json } from '../../parts/json.tsx'
 import { isHeldUp } from '../../parts/recovery.ts'
 import { problemText, sentence } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
+import { sayProblem } from '../../parts/toast.ts'
 import { typesOf } from '../../parts/types-of.ts'
+import { When } from '../../parts/when.tsx'
 import { useMay } from '../../shell/grant.ts'
 import { SendButtons } from './send-buttons.tsx'
 import css from './webhook.module.css'
@@ -31,6 +33,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
   const chosen = types.find((one) => one.type === type && type !== plainType)
   const { mutate, isPending, data, error, reset } = useAction({
     mutationFn: () => client.webhooks.test(id, type === plainType ? {} : { type }),
+    onError: isAsking ? undefined : sayProblem,
   })
   const close = (): void => {
     setAsking(false)
@@ -47,12 +50,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
       >
         Send a test event
       </Button>
-      <Dialog
-        opened={isAsking || data !== undefined || error !== null}
-        onClose={close}
-        title="Test event"
-        size="lg"
-      >
+      <Dialog opened={isAsking || data !== undefined} onClose={close} title="Test event" size="lg">
         <Stack gap="md">
           {isAsking && (
             <Group align="end">
@@ -62,7 +60,11 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
                 flex={1}
                 data={[...new Set([plainType, ...types.map((one) => one.type)])]}
                 value={type}
-                onChange={({ target }) => setType(target.value)}
+                disabled={isPending}
+                onChange={({ target }) => {
+                  setType(target.value)
+                  reset()
+                }}
               />
               <Button size="sm" loading={isPending} onClick={() => mutate()}>
                 Send
@@ -80,6 +82,15 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
         </Stack>
       </Dialog>
     </>
+  )
+}
+
+/** What became of the last test, and when that was: it says nothing about the endpoint now. */
+export function LastTest({ at, delivered, status, error }: NonNullable<Webhook['lastTest']>): ReactNode {
+  return (
+    <span className={css.about} title={error}>
+      Last test {delivered ? 'accepted' : 'failed'} <When at={at} /> ({status ?? error})
+    </span>
   )
 }
 

@@ -7,10 +7,11 @@ import { count, splitUrl } from '../../parts/format.ts'
 import { isFlaky, useLastAttempts } from '../../parts/last-attempts.ts'
 import { Page, Views } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { TenantLink } from '../../parts/tenant-link.tsx'
 import { useIsPast, When } from '../../parts/when.tsx'
 import { WebhookState } from '../../parts/webhook-state.tsx'
-import { useOwnTenant } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { WebhookActions } from './actions.tsx'
 import { Attempts } from './attempts.tsx'
 import { Banner, Slowdown } from './banner.tsx'
@@ -20,6 +21,7 @@ import { History } from './history.tsx'
 import { RateLimitAdvice } from './rate-limit-advice.tsx'
 import { ResendProgress } from './resend-progress.tsx'
 import { Settings } from './settings.tsx'
+import { LastTest } from './test-button.tsx'
 import css from './webhook.module.css'
 
 /** A webhook: how it does, what can be done, its views, and one of them. */
@@ -28,15 +30,18 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
     queryKey: ['webhook', id],
     queryFn: ({ signal }) => client.webhooks.get(id, { signal }),
   })
-  const { host = id, path = '' } = webhook.data === undefined ? {} : splitUrl(webhook.data.url)
+  const known = stillTrue(webhook)
+  const { host = id, path = '' } = known === undefined ? {} : splitUrl(known.url)
   const attempts = useLastAttempts(client, id)
   const params = { id }
   const isBound = useOwnTenant() !== null
+  // the deliveries, the attempts and the history need it
+  const mayRead = useMay()('read')
   return (
     <Page
       title={`${host}${path}`}
       under={{ label: 'Webhooks', to: '/webhooks' }}
-      actions={webhook.data && <WebhookActions webhook={webhook.data} />}
+      actions={known && <WebhookActions webhook={known} />}
     >
       <Answer query={webhook}>
         {(data) => (
@@ -45,7 +50,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               <WebhookState webhook={data} isFlaky={isFlaky(attempts)} />
               <span>
                 Stream{' '}
-                {isBound ? (
+                {isBound || !mayRead ? (
                   data.stream
                 ) : (
                   <Link to="/streams/$stream" params={{ stream: data.stream }}>
@@ -63,31 +68,38 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
                 {typesOf(data)}
                 {data.filter !== null && ', filtered'}
               </span>
+              {data.lastTest && <LastTest {...data.lastTest} />}
               {data.description !== null && <span className={css.about}>{data.description}</span>}
               {data.agent !== null && <AgentLine agent={data.agent} />}
             </p>
             <FormatTrouble webhook={data} />
             <Banner webhook={data} />
-            {data.resend && <ResendProgress id={id} resend={data.resend} />}
+            {data.resend && <ResendProgress webhook={data} resend={data.resend} />}
             <Slowdown webhook={data} />
             <RateLimitAdvice webhook={data} />
             <EndpointHealth client={client} webhook={data} />
             <Losses webhook={data} />
-            <Views label="Views of the webhook">
-              <Link to="/webhooks/$id" params={params} activeOptions={{ exact: true, includeSearch: false }}>
-                Deliveries
-              </Link>
-              <Link to="/webhooks/$id/attempts" params={params} activeOptions={{ includeSearch: false }}>
-                Attempts
-              </Link>
-              <Link to="/webhooks/$id/history" params={params}>
-                History
-              </Link>
-              <Link to="/webhooks/$id/settings" params={params}>
-                Settings
-              </Link>
-            </Views>
-            {children(data)}
+            {mayRead && (
+              <Views label="Views of the webhook">
+                <Link
+                  to="/webhooks/$id"
+                  params={params}
+                  activeOptions={{ exact: true, includeSearch: false }}
+                >
+                  Deliveries
+                </Link>
+                <Link to="/webhooks/$id/attempts" params={params} activeOptions={{ includeSearch: false }}>
+                  Attempts
+                </Link>
+                <Link to="/webhooks/$id/history" params={params}>
+                  History
+                </Link>
+                <Link to="/webhooks/$id/settings" params={params}>
+                  Settings
+                </Link>
+              </Views>
+            )}
+            {mayRead ? children(data) : <Settings webhook={data} />}
           </>
         )}
       </Answer>
@@ -108,7 +120,7 @@ function Losses({ webhook: { missed, ahead } }: { webhook: Webhook }): ReactNode
       {missed > 0 &&
         `It has missed ${count(missed)} ${missed === 1 ? 'event' : 'events'}, which retention or a trim deleted first. `}
       {ahead &&
-        'This webhook is ahead of its stream: it has delivered events that this database lost, in a failover or a restore. New events are delivered. To repeat earlier ones, choose “Send again or skip”.'}
+        'This webhook is ahead of its stream: it has delivered events that this database lost, in a failover or a restore. New events are delivered. To repeat earlier ones, choose “Send again”.'}
     </p>
   )
 }

@@ -131,7 +131,7 @@ export function AddWebhook(props: {
             </p>
           )}
           <div className={form.end}>
-            <Button variant="default" onClick={leave}>
+            <Button variant="default" onClick={leave} disabled={isPending}>
               Cancel
             </Button>
             <Button type="submit" loading={isPending}>

@@ -11,7 +11,7 @@ import { More } from '../../parts/more.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
-import { deliveryCount, WebhookState } from '../../parts/webhook-state.tsx'
+import { deliveryCount, flakyWords, WebhookState } from '../../parts/webhook-state.tsx'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Erasure } from '../tenants/tenant-actions.tsx'
@@ -26,7 +26,7 @@ const problems = [
   { value: 'slowed', label: 'Slowed down, events wait' },
   { value: 'late', label: 'Over a minute late' },
   { value: 'paused', label: 'Paused, events wait' },
-  { value: 'flaky', label: 'Recent attempts failed' },
+  { value: 'flaky', label: flakyWords },
   { value: 'retrying', label: 'Has retries' },
   { value: 'dead', label: 'Events given up' },
 ] as const
@@ -240,14 +240,18 @@ function List({ webhooks, flaky }: { webhooks: Webhook[]; flaky: string[] }) {
                   <small>{agent === null ? description : 'AI agent'}</small>
                 </td>
                 <td className={table.narrow}>
-                  <WebhookState webhook={webhook} isFlaky={flaky.includes(id)} />
+                  <WebhookState
+                    webhook={flaky.includes(id) ? { ...webhook, problems: ['flaky'] } : webhook}
+                  />
                 </td>
                 <td className={`${table.number} ${table.wide}`}>{orNone(atLeast(lag, lagCapped))}</td>
                 <td className={`${table.number} ${table.wide}`}>{orNone(deliveryCount(webhook, 'dead'))}</td>
-                <td className={`${table.wide} ${css.tenant}`}>
+                <td className={`${table.wide} ${css.name}`}>
                   {tenant ?? <span className={table.quiet}>all</span>}
                 </td>
-                <td className={table.wide}>{stream}</td>
+                <td className={`${table.wide} ${css.name}`} title={stream}>
+                  {stream}
+                </td>
               </tr>
             )
           })}
