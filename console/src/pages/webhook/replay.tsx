@@ -5,7 +5,7 @@ import { DialogForm } from '../../parts/dialog-form.tsx'
 import { count } from '../../parts/format.ts'
 import { localSpan } from '../../parts/local-span.ts'
 import { problemText } from '../../parts/states.tsx'
-import { say } from '../../parts/toast.ts'
+import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { usePlaceField } from './place-field.tsx'
@@ -35,6 +35,7 @@ export function Replay({ webhook, close }: { webhook: Webhook; close: () => void
       say(`The events are queued to be sent again. ${standstill ?? ''}`)
       close()
     },
+    onError: closeIfOutdated(close),
   })
   const problem = error ?? estimate.error
   return (

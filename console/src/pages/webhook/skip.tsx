@@ -3,7 +3,7 @@ import { useState, type ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { problemText } from '../../parts/states.tsx'
-import { say } from '../../parts/toast.ts'
+import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { useSkip, type Place } from '../../parts/use-skip.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
@@ -62,6 +62,7 @@ function SkipForm(
       say(resumes ? 'Resumed. New events are sent.' : `The events were skipped. ${standstill ?? ''}`)
       close()
     },
+    onError: closeIfOutdated(close),
   })
   const problem = error ?? skip.error
   return (
