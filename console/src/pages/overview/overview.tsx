@@ -11,7 +11,6 @@ import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Loading } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import { When } from '../../parts/when.tsx'
-import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { ActivityPanel } from './activity.tsx'
 import { Disk } from './disk.tsx'
 import { LongestWait } from './longest-wait.tsx'
@@ -36,16 +35,8 @@ const Stuck = lazy(async () => ({ default: (await fromServer(() => import('./stu
 /** So many failing webhooks are named. */
 const mostNamed = 10
 
-/** A key that can't see all of it begins with what it can see. */
-export function OverviewPage() {
-  const may = useMay()
-  const isBound = useOwnTenant() !== null
-  if (!isBound && may('manage', 'read')) return <WholeOverview />
-  return <Navigate to={!isBound && may('read') ? '/streams' : '/webhooks'} replace />
-}
-
 /** What needs attention, and where nothing has happened yet, how to begin. */
-function WholeOverview() {
+export function OverviewPage() {
   const overview = useQuery({
     queryKey: ['overview'],
     queryFn: ({ signal }) => client.overview({ signal }),
