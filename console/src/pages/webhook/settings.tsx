@@ -21,16 +21,16 @@ const orders = {
 export function Settings({ webhook }: { webhook: Webhook }) {
   const mayChange = useMay()('manage', 'read')
   const { id, ordering, format, signature, publicKey } = webhook
-  const edits = useEdits(webhook, changeOf)
+  const { shown, key, ref, changesOf, hasChanges, restart } = useEdits(webhook, changeOf)
   const { mutate, isPending, error } = useAction({
-    mutationFn: async (given: FormData) => client.webhooks.update(id, edits.changesOf(given)),
+    mutationFn: async (given: FormData) => client.webhooks.update(id, changesOf(given)),
     onSuccess(next) {
-      edits.restart(next)
+      restart(next)
       say('Saved.')
     },
   })
   const follow = useEffectEvent((stored: string) => {
-    if (stored !== settingsOf(edits.shown) && !edits.hasChanges()) edits.restart(webhook)
+    if (stored !== settingsOf(shown) && !hasChanges()) restart(webhook)
   })
   const stored = settingsOf(webhook)
   useEffect(() => follow(stored), [stored])
@@ -44,8 +44,8 @@ export function Settings({ webhook }: { webhook: Webhook }) {
           mutate(new FormData(event.currentTarget))
         }}
       >
-        <fieldset key={edits.key} ref={edits.ref} disabled={!mayChange} style={{ display: 'contents' }}>
-          <WebhookFields of={edits.shown} problemAt={problems.at} />
+        <fieldset key={key} ref={ref} disabled={!mayChange} style={{ display: 'contents' }}>
+          <WebhookFields of={shown} problemAt={problems.at} />
         </fieldset>
         <p className={form.note}>
           {orders[ordering]} Bodies are in the format <code>{format}</code>, signed with{' '}
