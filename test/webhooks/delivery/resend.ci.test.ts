@@ -68,15 +68,17 @@ it('a dry run counts what a seek skips and gives up', async () => {
   await publish(2, 3)
   await platform.advance(5_000)
   await pause()
-  await publish(4, 5, 6)
+  await publish(4, 5, 6, 7)
   await platform.publish([{ data: 9, tenant: 'other' }])
   await platform.advance(3_000)
-  const { offset } = (await webhooks.deliveries(id)).deliveries[1]!
+  const { deliveries } = await webhooks.deliveries(id)
+  const { offset } = deliveries[1]!
+  await platform.time.finish(webhooks.giveUp(id, deliveries[2]!.offset))
   const skipped = async (skipRetries: boolean): Promise<number> =>
     (await webhooks.seek(id, { offset, skipRetries, dryRun: true })).skipped
   expect([await skipped(false), await skipped(true)]).toEqual([2, 4])
   await webhooks.seek(id, { offset, skipRetries: true })
-  expect(await states()).toBe('delivered dead dead dead skipped skipped waiting')
+  expect(await states()).toBe('delivered dead dead dead skipped dead skipped waiting')
 })
 
 it('a seek with a direction never moves the other way', async () => {
