@@ -98,7 +98,7 @@ const storeTakesWebhooksImport2Tenant: string = "give it to each endpoint"
 const storeTakesWebhooksTest: KnownArguments = [1, { signal: 1, type: 1 }]
 const storeTakesWebhooksChallenge1: Fields = { signal: 1 }
 const storeTakesWebhooksChallenge: KnownArguments = [1, storeTakesWebhooksChallenge1]
-const storeTakesWebhooksSeek1: Fields = { dryRun: 1, offset: 1, skipRetries: 1, time: 1 }
+const storeTakesWebhooksSeek1: Fields = { direction: 1, dryRun: 1, offset: 1, skipRetries: 1, time: 1 }
 const storeTakesWebhooksHistory1: Fields = { cursor: 1, limit: 1 }
 const storeTakesWebhooksDelivery: KnownArguments = [1, 1]
 const storeTakesKeysCreate1: Fields = { tx: 1, idempotencyKey: storeTakesWebhooksCreate1IdempotencyKey }
@@ -388,6 +388,7 @@ export const ofClient: KnownCalls = {
     search: [{ before: 1, key: 1, limit: 1, search: 1, signal: 1, tenant: 1, types: 1 }],
     info: clientTakesStreamHead,
     configure: storeTakesWebhooksChallenge,
+    previewRetention: [{ ageMs: 1, count: 1, signal: 1 }],
     openToAgents: clientTakesStreamOpenToAgents,
     trim: [1, { signal: 1, tenant: storeTakesStreamTrim1Tenant }],
     erase: [1, { signal: 1, tenant: storeTakesStreamErase1Tenant }],
@@ -449,6 +450,7 @@ export const ofClient: KnownCalls = {
     suspend: clientTakesStreamOpenToAgents,
     resume: clientTakesStreamOpenToAgents,
     revokeLinks: storeTakesWebhooksChallenge,
+    previewErasure: storeTakesWebhooksChallenge,
     erase: storeTakesWebhooksChallenge,
   },
   job: {
