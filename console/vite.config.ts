@@ -55,7 +55,7 @@ export default defineConfig({
             },
             {
               name: 'words',
-              test: /preload-helper|src.parts.((credential|health|request)-words|causes|format|is-late|last-attempts|local-span|webhook-formats|when)\.tsx?$/,
+              test: /preload-helper|src.parts.((health|request)-words|causes|connection|format|from-server|is-late|last-attempts|local-span|status|still-true|webhook-formats|when)\.tsx?$/,
             },
           ],
         },

@@ -56,7 +56,7 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
       await expectReadable(page)
       await button(page, resume).press('Tab')
       await page.keyboard.press('Enter')
-      await page.getByRole('dialog').getByText(count).waitFor()
+      await page.getByRole('dialog').getByText(/: 2\./).waitFor()
       await expectReadable(page)
       for (const key of ['Tab', 'Enter']) await page.keyboard.press(key)
       await page.getByText(done).waitFor()

@@ -152,8 +152,11 @@ describe.skipIf(!hasBrowser)('what a portal tells its customer', { timeout }, ()
     const dialog = page.getByRole('dialog')
     await dialog.getByText('Events to resend: 300.').waitFor()
     await dialog
-      .getByText('New events wait until the resend has ended. That takes about 5 minutes.')
+      .getByText(
+        /A new event waits for the resent events with its key\..* The resend takes about 5\sminutes\./,
+      )
       .waitFor()
+    await dialog.getByText('from before the endpoint was added').waitFor()
     await dialog.getByText('If your server drops ids that it already knows').waitFor()
     expect(await client.webhooks.get(id)).toMatchObject({ resend: null, unread: 0 })
     await expectReadable(page)
@@ -176,17 +179,19 @@ describe.skipIf(!hasBrowser)('what a portal tells its customer', { timeout }, ()
     await expectFocus(page)
     await page.locator('summary', { hasText: 'order.new' }).getByText('Delivered').waitFor()
     expect((await client.webhooks.deliveries(id, { state: 'skipped' })).deliveries).toEqual([])
+    await page.getByRole('link', { name: 'History' }).click()
+    for (const entry of ['Resend started', 'Resend stopped']) await page.getByText(entry).waitFor()
     expectClean(page)
   })
 
   it('says that a count has stopped early, and gives no time without a pace', async () => {
     const tenant = 'large'
-    await create(tenant)
+    await create(tenant, { ordering: 'stream' })
     const page = await open(tenant)
     await page.getByRole('link', { name: tenant }).click()
     for (const [waitMs, wait] of [
       [null, ''],
-      [10_800_000, ' That takes more than 3 hours.'],
+      [10_800_000, ' The resend takes more than 3 hours.'],
     ] as const) {
       const estimate = { count: 100_000, capped: true, waitMs }
       await page.route('**/seek', (route) => route.fulfill({ json: { offset: 0, waiting: 0, estimate } }))

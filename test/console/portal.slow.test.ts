@@ -261,7 +261,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
       route.request().method() === 'DELETE' ? route.abort() : route.continue(),
     )
     await button(page.getByRole('dialog'), 'Delete endpoint').click()
-    await page.getByRole('dialog').getByText('The server is not responding').waitFor()
+    await page.getByRole('dialog').getByText('this may not have been done').waitFor()
     await page.unrouteAll()
     await button(page.getByRole('dialog'), 'Delete endpoint').click()
     await page.getByRole('heading', { name: 'Webhooks' }).waitFor()

@@ -10,23 +10,29 @@ const patienceMs = 5_000
  *
  * @param wanted for code that is loaded early: resolves when the code is needed. The page doesn't begin anew before that,
  *   so typed text isn't lost.
+ * @param probeUrl something that each version of the server has
  */
 export async function fromServer<Module>(
   load: () => Promise<Module>,
   wanted?: () => Promise<void>,
+  probeUrl: string = logoUrl,
 ): Promise<Module> {
   try {
     return await load()
   } catch {
-    while (!(await answers())) await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    while (!(await answers(probeUrl))) await new Promise((resolve) => setTimeout(resolve, pauseMs))
     await wanted?.()
     location.reload()
     return new Promise(() => {})
   }
 }
 
-function answers(): Promise<boolean> {
-  return fetch(logoUrl, { cache: 'no-store', signal: AbortSignal.timeout(patienceMs) }).then(
+function answers(url: string): Promise<boolean> {
+  return fetch(url, {
+    cache: 'no-store',
+    headers: { accept: 'text/html, */*' },
+    signal: AbortSignal.timeout(patienceMs),
+  }).then(
     ({ ok }) => ok,
     () => false,
   )

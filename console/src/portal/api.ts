@@ -51,6 +51,11 @@ export function isExpired(error: unknown): boolean {
   return isMillraceError(error) && error.code === 'UNAUTHORIZED'
 }
 
+/** The server, or the database behind it, is down or out of reach. */
+export function isUnanswered(error: unknown): boolean {
+  return isMillraceError(error) && ['SERVER_UNREACHABLE', 'DATABASE_UNAVAILABLE'].includes(error.code)
+}
+
 /** Asks the server about the link again. Only that answer decides whether it has expired: a refused request may have had an earlier link. */
 export function checkLink(): void {
   void queries.refetchQueries({ queryKey: ['session'] }, { cancelRefetch: false })

@@ -3,6 +3,7 @@ import type { Client } from 'millrace/client'
 import { isMillraceError, MillraceError } from 'millrace/errors'
 import { useEffect } from 'react'
 import { isExpired, openClient, queries, type Settings } from './api.ts'
+import { loadCode } from './load-code.ts'
 import type { Texts } from './texts/en.ts'
 import { loadTexts } from './texts/texts.ts'
 import { currentToken } from './token.ts'
@@ -61,7 +62,7 @@ async function readLink(signal: AbortSignal): Promise<Link> {
     stream: stream ?? '',
     settings: portal,
     expiresAtMs: expiresAt === undefined ? Infinity : Date.parse(expiresAt),
-    texts: await loadTexts(portal.language),
+    texts: await loadCode(() => loadTexts(portal.language)),
   }
 }
 

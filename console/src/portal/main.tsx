@@ -5,8 +5,6 @@ import { checkLink, queries } from './api.ts'
 import { takeTokens } from './token.ts'
 import { Portal } from './portal.tsx'
 
-// a page that was open while the server got another version asks for files that are gone
-addEventListener('vite:preloadError', () => location.reload())
 catchFocus()
 // an answer that is under way is about the earlier link
 takeTokens(() => void queries.cancelQueries({ queryKey: ['session'] }).then(checkLink))

@@ -1,10 +1,15 @@
 import { QueryClientProvider } from '@tanstack/react-query'
 import { lazy, Suspense, useEffect, useLayoutEffect, useMemo, useState, type ReactNode } from 'react'
+import { useIsDown } from '../parts/connection.ts'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
 import { AccessContext, isExpired, queries, useAccess, type Access, type Settings } from './api.ts'
 import { settingsOfExpired, useLink, type Link } from './link.ts'
+import { loadCode } from './load-code.ts'
 import { EndpointsPage } from './pages/endpoints.tsx'
+import buttons from './parts/button.module.css'
+import { DownNotice, Heartbeat } from './parts/connection.tsx'
 import { ExpiredNotice, WayBack } from './parts/expired.tsx'
+import { Notice } from './parts/notice.tsx'
 import { Page } from './parts/page.tsx'
 import { Loading } from './parts/states.tsx'
 import css from './portal.module.css'
@@ -12,15 +17,20 @@ import { useRoute } from './route.ts'
 import { en, type Texts } from './texts/en.ts'
 import { loadTexts, TextsContext, useTexts } from './texts/texts.ts'
 import { applyTheme } from './theme.ts'
+import { currentToken } from './token.ts'
 
 // a visit begins with the list of endpoints
-const EndpointPage = lazy(async () => ({ default: (await import('./pages/endpoint.tsx')).EndpointPage }))
-const EventTypesPage = lazy(async () => ({
-  default: (await import('./pages/event-types.tsx')).EventTypesPage,
+const EndpointPage = lazy(async () => ({
+  default: (await loadCode(() => import('./pages/endpoint.tsx'))).EndpointPage,
 }))
-const AddEndpoint = lazy(async () => ({ default: (await import('./pages/add-endpoint.tsx')).AddEndpoint }))
+const EventTypesPage = lazy(async () => ({
+  default: (await loadCode(() => import('./pages/event-types.tsx'))).EventTypesPage,
+}))
+const AddEndpoint = lazy(async () => ({
+  default: (await loadCode(() => import('./pages/add-endpoint.tsx'))).AddEndpoint,
+}))
 const EndpointSettings = lazy(async () => ({
-  default: (await import('./pages/endpoint-settings.tsx')).EndpointSettings,
+  default: (await loadCode(() => import('./pages/endpoint-settings.tsx'))).EndpointSettings,
 }))
 
 /** A customer's own webhooks, opened by the token of a link. */
@@ -35,8 +45,9 @@ export function Portal(): ReactNode {
 /** Nothing of a link is shown before the server has confirmed it. */
 function Entrance(): ReactNode {
   const { data, error } = useLink()
+  const isDown = useIsDown()
   if (data !== undefined) return <Opened link={data} hasExpired={isExpired(error)} />
-  return error === null ? <Loading /> : <Stopped error={error} />
+  return error === null && !isDown ? <Loading /> : <Stopped error={error} />
 }
 
 function Opened({ link, hasExpired }: { link: Link; hasExpired: boolean }): ReactNode {
@@ -62,18 +73,30 @@ function Look(props: { texts: Texts; theme: Settings['theme']; children: ReactNo
   return <TextsContext value={texts}>{children}</TextsContext>
 }
 
-/** There is no way in: the link had expired before the page was loaded, or nobody answers. */
-function Stopped({ error }: { error: Error }): ReactNode {
+/** There is no way in: the tab has no link, the link had expired before the page was loaded, or nobody answers. */
+function Stopped({ error }: { error: Error | null }): ReactNode {
   const { theme, language, returnUrl } = settingsOfExpired(error) ?? {}
   const [texts, setTexts] = useState(en)
-  useEffect(() => void loadTexts(language).then(setTexts), [language])
-  const [title, help] = isExpired(error)
-    ? [texts.expired, texts.expiredHelp]
-    : [texts.noAnswer, texts.noAnswerHelp]
+  useEffect(() => void loadCode(() => loadTexts(language)).then(setTexts), [language])
+  const hasLink = Boolean(currentToken())
+  // browsers only let a page close a tab in which nothing else was open
+  const canClose = !hasLink && parent === window && history.length === 1
+  const [title, help] = !hasLink
+    ? [texts.noLink, texts.noLinkHelp]
+    : isExpired(error)
+      ? [texts.expired, texts.expiredHelp]
+      : [texts.noAnswer, texts.noAnswerHelp]
   return (
     <Look texts={texts} theme={theme}>
       <Page title={title}>
         <p>{returnUrl ? <WayBack url={returnUrl} /> : help}</p>
+        {canClose && (
+          <p>
+            <button type="button" className={buttons.button} onClick={() => close()}>
+              {texts.closeTab}
+            </button>
+          </p>
+        )}
       </Page>
     </Look>
   )
@@ -84,7 +107,7 @@ function Frame({ settings }: { settings: Settings }) {
   const [place, ...rest] = useRoute()
   const logo = settings.theme?.logo
   const isTypes = place === 'types'
-  const { hasExpired } = useAccess()
+  const { hasExpired, readOnly, returnUrl } = useAccess()
   return (
     <>
       <div className={css.top}>
@@ -98,9 +121,24 @@ function Frame({ settings }: { settings: Settings }) {
           </a>
         </nav>
       </div>
-      <ExpiredNotice className={css.expired} />
-      <Suspense key={[place, ...rest].join('/')} fallback={<Loading />}>
+      <ExpiredNotice className={`${css.alert} ${css.expired}`} />
+      {!hasExpired && <DownNotice className={css.alert} />}
+      {readOnly && !hasExpired && (
+        <div className={css.notice}>
+          <Notice title={t.readOnly} action={returnUrl && <WayBack url={returnUrl} />} />
+        </div>
+      )}
+      <Suspense
+        key={[place, ...rest].join('/')}
+        fallback={
+          <>
+            <Loading />
+            <Heartbeat />
+          </>
+        }
+      >
         <View place={place} rest={rest} />
+        {(isTypes || place === 'add') && <Heartbeat />}
       </Suspense>
       {!hasExpired && <Paused />}
     </>
@@ -124,9 +162,10 @@ function Logo({ src }: { src: string }) {
 }
 
 function View({ place, rest: [id = '', part] }: { place: string | undefined; rest: string[] }) {
+  const { readOnly } = useAccess()
   if (place === 'types') return <EventTypesPage />
-  if (place === 'add') return <AddEndpoint />
+  if (place === 'add' && !readOnly) return <AddEndpoint />
   if (place === 'endpoints')
-    return part === 'settings' ? <EndpointSettings id={id} /> : <EndpointPage id={id} />
+    return part === 'settings' && !readOnly ? <EndpointSettings id={id} /> : <EndpointPage id={id} />
   return <EndpointsPage />
 }

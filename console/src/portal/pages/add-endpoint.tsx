@@ -8,19 +8,19 @@ import { isFull, LimitReached } from '../parts/quota.tsx'
 import { Loading } from '../parts/states.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
-import { EndpointForm } from './endpoint-form.tsx'
+import { AddForm } from './endpoint-form.tsx'
 import { SecretPanel } from './secret-panel.tsx'
 
 /** Adds an endpoint, and shows its secret this once. */
 export function AddEndpoint() {
   const t = useTexts()
   const words = useEndpointTexts()
-  const { client, stream } = useAccess()
+  const { client } = useAccess()
   const [made, setMade] = useState<Endpoint & { secret: string }>()
   // asked once, so that no later answer takes away what the customer has typed
   const { data, isPending } = useQuery({
     queryKey: ['quota'],
-    queryFn: ({ signal }) => client.webhooks.list({ limit: 1, signal }),
+    queryFn: ({ signal }) => client.webhooks.list({ limit: 50, signal }),
     enabled: ({ state }) => state.dataUpdateCount + state.errorUpdateCount === 0,
     gcTime: 0,
   })
@@ -31,13 +31,12 @@ export function AddEndpoint() {
         {isPending ? (
           <Loading />
         ) : data?.quota && isFull(data.quota) ? (
-          <LimitReached quota={data.quota} />
-        ) : (
-          <EndpointForm
-            submit={t.addEndpoint}
-            save={async (input) => setMade(await client.webhooks.create({ stream, ...input }))}
-            cancel={<ButtonLink href="#/">{t.cancel}</ButtonLink>}
+          <LimitReached
+            quota={data.quota}
+            listed={data.next === null ? data.webhooks.length : data.quota.used}
           />
+        ) : (
+          <AddForm onAdded={setMade} />
         )}
       </Page>
     )

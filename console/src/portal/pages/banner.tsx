@@ -1,4 +1,4 @@
-import { useState, type ReactNode } from 'react'
+import type { ReactNode } from 'react'
 import { explainStatus } from '../../parts/causes.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { isHeldUp, useFailure } from '../../parts/recovery.ts'
@@ -8,17 +8,19 @@ import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { NextAttempt } from '../parts/next-attempt.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
-import { Time } from '../parts/time.tsx'
+import { exactTime, Time } from '../parts/time.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
-import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
+import { deadAmount } from './dead-amount.ts'
+import { disabledText } from './disabled-text.ts'
 import { describeActor } from './history.tsx'
 import { SendButtons } from './send-buttons.tsx'
+import type { ActionNotice } from './use-until-outdated.ts'
 
 interface Props {
   endpoint: Endpoint
   /** What became of the last action. */
-  notice: NoticeProps | undefined
+  notice: ActionNotice | undefined
   tell: (notice: NoticeProps) => void
 }
 
@@ -27,12 +29,7 @@ export function Banner({ endpoint, notice, tell }: Props): ReactNode {
   const t = useTexts()
   const { readOnly } = useAccess()
   const action = !readOnly && <SendButtons endpoint={endpoint} tell={tell} />
-  const works = notice?.title === (isChat(endpoint) ? t.chat : t).testWorked
-  // a good test must not hide trouble that begins after it
-  const health = `${endpoint.state} ${endpoint.failingSince}`
-  const [told, setTold] = useState({ notice, health })
-  if (told.notice !== notice) setTold({ notice, health })
-  const isOffering = works && isHeldUp(endpoint) && told.health === health
+  const isOffering = notice?.test === 'worked' && isHeldUp(endpoint)
   return (
     <>
       {!isOffering && <Reason endpoint={endpoint} action={action} />}
@@ -48,21 +45,20 @@ export function Banner({ endpoint, notice, tell }: Props): ReactNode {
 }
 
 function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode }): ReactNode {
-  const { id, state, stateReason, suspended, dead, deliveriesCapped } = endpoint
+  const { id, state, stateReason, suspended, dead, failingSince } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts()
   const failure = useFailure(useAccess().client, endpoint)
   if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
   if (state === 'paused') return <Pause id={id} action={action} />
   const cause = failure && (isChat(endpoint) ? t.chat : t.causes[failure.cause])
-  const givenUp =
-    dead > 0 &&
-    t.deadCount(`${dead.toLocaleString(t.language)}${deliveriesCapped && dead >= 10_000 ? '+' : ''}`)
+  const givenUp = dead > 0 && words.deadCount(deadAmount(endpoint, t.language))
   const isDisabled = state === 'disabled'
-  const title = isDisabled ? disabledText(t, stateReason) : cause?.title
+  const title = isDisabled ? disabledText(t, words, stateReason) : cause?.title
   if (title === undefined) return givenUp && <Notice tone="warn" title={givenUp} action={action} />
   // the advice for a status that we retry would mislead after one that tells us to stop
   const hasAdvice = cause !== null && !stateReason?.startsWith('answered ')
-  const isPast = !isDisabled && endpoint.failingSince === null
+  const isPast = !isDisabled && failingSince === null
   return (
     <Notice tone={isPast ? 'warn' : 'bad'} title={isPast ? t.recovery.earlier : title} action={action}>
       <p>
@@ -75,6 +71,7 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
       </p>
       {failure && <LastAnswer failure={failure} />}
       <p aria-live="off">
+        {failingSince !== null && words.failingSince(exactTime(failingSince, t.language))}{' '}
         {failure?.changedSince && <b>{t.recovery.changed}</b>} {givenUp}{' '}
         {failure?.nextAttemptAt && <NextAttempt at={failure.nextAttemptAt} />}
       </p>
@@ -84,29 +81,16 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
 
 function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
   const t = useTexts()
-  const { history } = useEndpointTexts()
+  const words = useEndpointTexts()
   const pause = usePause(useAccess().client, id)
   return (
     <Notice tone="warn" title={t.paused} action={action}>
       {pause && (
         <p aria-live="off">
-          {describeActor(pause.by, history)}, <Time at={pause.at} />
+          {describeActor(pause.by, words)}, <Time at={pause.at} />
         </p>
       )}
-      <p>{t.pausedHelp}</p>
+      <p>{words.pausedHelp}</p>
     </Notice>
   )
-}
-
-/** Translates the server's reason. One that this page doesn't know is shown as it is. */
-function disabledText(t: Texts, reason: string | null): string {
-  if (reason === 'answered 410 Gone') return t.disabledGone
-  const [, count, unit] =
-    /^every attempt has failed for (\d+) (day|hour|minute|second)s?$/.exec(reason ?? '') ?? []
-  if (unit !== undefined)
-    return t.disabledFailing(
-      Number(count).toLocaleString(t.language, { style: 'unit', unit, unitDisplay: 'long' }),
-    )
-  if (reason?.startsWith('answered ')) return t.disabledRefused(reason.slice('answered '.length))
-  return reason ?? t.disabled
 }

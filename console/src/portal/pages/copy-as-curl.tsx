@@ -1,14 +1,13 @@
 import { useQuery } from '@tanstack/react-query'
-import { isMillraceError } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
 import { CurlDetails, CurlForm } from '../../parts/curl-form.tsx'
 import { takesType } from '../../parts/types-of.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
-import fields from '../parts/fields.module.css'
 import { Select, TextField } from '../parts/fields.tsx'
-import { Answer, Problem } from '../parts/states.tsx'
+import { Problem } from '../parts/problem.tsx'
+import { Answer } from '../parts/states.tsx'
 import { useDeveloperTexts } from '../texts/developer-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 
@@ -87,7 +86,7 @@ function Form(props: { endpoint: Endpoint; subject: { offset: number } | { type:
   const words = useDeveloperTexts()
   const { client } = useAccess()
   if (endpoint.suspended) return <p>{t.suspendedHelp}</p>
-  const reasons: Partial<Record<string, string>> = {
+  const reasons = {
     CONFLICT: words.noRequest,
     NOT_FOUND: 'offset' in subject ? t.trimmed : t.gone,
   }
@@ -99,13 +98,7 @@ function Form(props: { endpoint: Endpoint; subject: { offset: number } | { type:
           <Button type="submit" isBusy={isPending}>
             {words.copy}
           </Button>
-          {isMillraceError(error) && error.code in reasons && error.details.field !== 'format' ? (
-            <p className={fields.problem} role="alert">
-              {reasons[error.code]}
-            </p>
-          ) : (
-            <Problem error={error} />
-          )}
+          <Problem error={error} reasons={reasons} />
         </>
       )}
     </CurlForm>

@@ -3,12 +3,14 @@ import { authChoices } from '../../parts/credentials-form.ts'
 import { useAuthFields } from '../../parts/use-auth-fields.ts'
 import type { Endpoint } from '../api.ts'
 import { Choices, TextField } from '../parts/fields.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import css from './types-field.module.css'
 
 /** How requests log in at the customer's server. */
 export function AuthField({ of }: { of?: Endpoint }): ReactNode {
-  const { credentials: words, optional } = useTexts()
+  const { optional } = useTexts()
+  const words = useEndpointTexts().credentials
   const { choice, choose, inputs, inBody } = useAuthFields(of?.auth, words.keep)
   return (
     <fieldset className={css.field}>
@@ -35,7 +37,8 @@ export function AuthField({ of }: { of?: Endpoint }): ReactNode {
 
 /** The customer's own headers. Left empty, it keeps the stored ones. */
 export function HeadersField({ of }: { of?: Endpoint }): ReactNode {
-  const { credentials: words, optional } = useTexts()
+  const { optional } = useTexts()
+  const words = useEndpointTexts().credentials
   const names = of?.secretHeaderNames.join(', ')
   return (
     <div className={css.field}>

@@ -47,7 +47,7 @@ export function Deliveries(props: {
   const { id } = endpoint
   const t = useTexts()
   const words = useEndpointTexts()
-  const { client } = useAccess()
+  const { client, readOnly } = useAccess()
   const [state, setState] = useState<'' | State>('')
   const [type, setType] = useState('')
   const [period, setPeriod] = useState<Period>({})
@@ -117,7 +117,10 @@ export function Deliveries(props: {
                 {deliveries.hasNextPage ? words.olderLeft : search !== '' && words.noneFoundHelp}
               </Empty>
             ) : (
-              <Empty title={t.noDeliveries}>{words.noDeliveriesHelp}</Empty>
+              <Empty title={t.noDeliveries}>
+                {words.noDeliveriesHelp}{' '}
+                {endpoint.lastTest ? words.testsNotListed : !readOnly && !endpoint.suspended && words.tryTest}
+              </Empty>
             )
           }
         </Answer>

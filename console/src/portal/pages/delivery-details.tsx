@@ -12,9 +12,11 @@ import list from '../parts/list.module.css'
 import { NextAttempt } from '../parts/next-attempt.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Snippet } from '../parts/snippet.tsx'
-import { Answer, tellProblem } from '../parts/states.tsx'
+import { useTellProblem } from '../parts/problem.tsx'
+import { Answer } from '../parts/states.tsx'
 import { Time } from '../parts/time.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
+import { useProblemTexts } from '../texts/problem-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
@@ -62,6 +64,7 @@ export function DeliveryDetails(props: {
   const { client, readOnly } = useAccess()
   const details = useDelivery(id, offset)
   const { data } = details
+  const { deliveryChanged } = useProblemTexts()
   const [notice, tell] = useState<NoticeProps>()
   const action = useAction({
     mutationFn: (call: 'retry' | 'giveUp') =>
@@ -72,7 +75,7 @@ export function DeliveryDetails(props: {
     onSuccess(_, call) {
       tell({ title: call === 'retry' ? t.recovery.queued('1') : words.givenUp })
     },
-    onError: tellProblem(t, tell),
+    onError: useTellProblem(tell, { NOT_FOUND: t.trimmed, CONFLICT: deliveryChanged }),
   })
   const canSend = isSending && state !== 'waiting' && trouble?.formatError === undefined
   const canGiveUp = !endpoint.suspended && (state === 'retrying' || state === 'waiting')

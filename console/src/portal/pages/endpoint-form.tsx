@@ -1,90 +1,150 @@
 import { useState, type ReactNode } from 'react'
-import { credentialsIn, hasCredentials, type Credentials } from '../../parts/credentials-form.ts'
+import { credentialsIn, type Credentials } from '../../parts/credentials-form.ts'
+import { formValues } from '../../parts/form-values.ts'
+import { invalidInput } from '../../parts/invalid-input.ts'
+import { useAction } from '../../parts/use-action.ts'
+import { useEdits } from '../../parts/use-edits.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
-import { Button } from '../parts/button.tsx'
+import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { Checkbox, TextField } from '../parts/fields.tsx'
-import { Problem, problemText } from '../parts/states.tsx'
+import { Outcome, type NoticeProps } from '../parts/notice.tsx'
+import { Problem } from '../parts/problem.tsx'
 import { useDeveloperTexts } from '../texts/developer-texts.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
+import { useProblemTexts } from '../texts/problem-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
+import { fieldProblems } from './field-problems.ts'
 import { FormatField, useFormatOf } from './format-field.tsx'
-import { TypesField } from './types-field.tsx'
-import { useAction } from '../../parts/use-action.ts'
+import { TypesField, typesIn } from './types-field.tsx'
+import { keepSecret } from './uncopied-secrets.ts'
 
 /** What a customer chooses of an endpoint. */
-export type EndpointInput = Pick<Endpoint, 'url' | 'description'> &
-  Partial<Pick<Endpoint, 'types' | 'format' | 'logAnswers'>> &
-  Credentials
+type EndpointInput = Pick<Endpoint, 'url' | 'description' | 'types' | 'logAnswers'> & Credentials
+
+/** How the last attempt to save has ended, and what the fields had then. */
+interface Attempt {
+  error: Error | null
+  variables: FormData | undefined
+}
 
 const chatUrls = {
   slack: 'https://hooks.slack.com/services/…',
   discord: 'https://discord.com/api/webhooks/…',
 }
 
-/** Adds an endpoint, or changes one. */
-export function EndpointForm(props: {
-  of?: Endpoint
-  submit: string
-  /** Returns the endpoint if the form stays. */
-  save: (input: EndpointInput) => Promise<Endpoint | void>
-  cancel?: ReactNode
-}) {
-  const { of, submit, save, cancel } = props
+/** Adds an endpoint. */
+export function AddForm({ onAdded }: { onAdded: (made: Endpoint & { secret: string }) => void }): ReactNode {
   const t = useTexts()
-  const words = useEndpointTexts()
-  const [types, setTypes] = useState(of?.types ?? null)
-  const { formats } = useAccess()
-  const [format, setFormat] = useState(of === undefined ? formats[0] : undefined)
-  const service = (useFormatOf(of) ?? format)?.chat
-  const isHidden = of !== undefined && isChat(of)
-  // undefined until the customer chooses, so that saving keeps what the operator has set meanwhile
-  const [logAnswers, setLogAnswers] = useState<boolean>()
-  const [isEmpty, setEmpty] = useState(false)
-  const { mutate, isPending, error, shown, round } = useSave(of, save)
-  const problem = error === null ? null : problemText(t, error)
-  const { localHint } = useDeveloperTexts()
-  const urlProblem =
-    isHidden || service ? (
-      t.badUrl
-    ) : (
-      <>
-        <span>{t.badUrl}</span>
-        <br />
-        {localHint}
-      </>
-    )
-  const onSubmit = (given: FormData): void => {
-    const text = (name: string): string => String(given.get(name) ?? '').trim()
-    const chosen = types === null || !given.has('types') ? types : text('types').split(/\s+/).filter(Boolean)
-    // if the link hides all of an endpoint's types, they stay as they are
-    const lacksTypes = chosen?.length === 0 && of?.types?.length !== 0
-    setEmpty(lacksTypes)
-    if (!lacksTypes)
-      mutate(() => ({
-        // a hidden URL stays if it is sent back
-        url: text('url') || (shown?.url ?? ''),
-        description: text('description') || null,
-        ...(chosen?.length !== 0 && { types: chosen }),
+  const { client, stream, formats } = useAccess()
+  const [format, setFormat] = useState(formats[0])
+  const add = useAction({
+    mutationFn: (given: FormData) =>
+      client.webhooks.create({
+        stream,
         ...(format && { format: format.name }),
-        ...(logAnswers !== undefined && { logAnswers }),
-        ...credentialsIn(given),
-      }))
-  }
+        ...withTypes(inputIn(given)),
+      }),
+    onSuccess(made) {
+      keepSecret(made.id, made.secret)
+      onAdded(made)
+    },
+  })
+  return (
+    <Form onSubmit={add.mutate}>
+      <FormatField value={format} onChange={setFormat} />
+      <Fields service={format?.chat} attempt={add} />
+      <div className={css.actions}>
+        <Button type="submit" look="main" isBusy={add.isPending}>
+          {t.addEndpoint}
+        </Button>
+        {/* leaving wouldn't stop it */}
+        {!add.isPending && <ButtonLink href="#/">{t.cancel}</ButtonLink>}
+      </div>
+    </Form>
+  )
+}
+
+/** Changes an endpoint, and sends only what the customer has changed. */
+export function ChangeForm({ endpoint, onSaved }: { endpoint: Endpoint; onSaved: () => void }): ReactNode {
+  const t = useTexts()
+  const { client } = useAccess()
+  const { shown, key, ref, changesOf, restart } = useEdits(endpoint, inputIn)
+  const [notice, tell] = useState<NoticeProps>()
+  const save = useAction({
+    mutationFn: (given: FormData) => client.webhooks.update(endpoint.id, withTypes(changesOf(given))),
+    onMutate: () => tell(undefined),
+    onSuccess(saved) {
+      restart(saved)
+      tell({ title: t.saved })
+      onSaved()
+    },
+  })
+  const service = useFormatOf(endpoint)?.chat
+  return (
+    <>
+      <Form onSubmit={save.mutate} onChange={() => tell(undefined)}>
+        <div key={key} ref={ref} className={css.form}>
+          <Fields of={shown} service={service} attempt={save} />
+        </div>
+        <div className={css.actions}>
+          <Button type="submit" look="main" isBusy={save.isPending}>
+            {t.save}
+          </Button>
+        </div>
+      </Form>
+      <Outcome notice={notice} />
+    </>
+  )
+}
+
+function Form(props: {
+  onSubmit: (given: FormData) => void
+  onChange?: () => void
+  children: ReactNode
+}): ReactNode {
+  const { onSubmit, ...form } = props
   return (
     <form
+      {...form}
       className={css.form}
       onSubmit={(event) => {
         event.preventDefault()
         onSubmit(new FormData(event.currentTarget))
       }}
-    >
-      {of === undefined && <FormatField value={format} onChange={setFormat} />}
+    />
+  )
+}
+
+function Fields(props: {
+  of?: Endpoint
+  service: keyof typeof chatUrls | undefined
+  attempt: Attempt
+}): ReactNode {
+  const { of, service, attempt } = props
+  const t = useTexts()
+  const words = useEndpointTexts()
+  const problemTexts = useProblemTexts()
+  const { localHint } = useDeveloperTexts()
+  const isHidden = of !== undefined && isChat(of)
+  const isForChat = isHidden || service !== undefined
+  const problems = fieldProblems(problemTexts, attempt.error, attempt.variables)
+  const urlProblem =
+    problems.url === problemTexts.badUrl && !isForChat ? (
+      <>
+        <span>{problems.url}</span>
+        <br />
+        {localHint}
+      </>
+    ) : (
+      problems.url
+    )
+  return (
+    <>
       <TextField
-        key={round}
         label={t.url}
         name="url"
         type="url"
@@ -95,10 +155,10 @@ export function EndpointForm(props: {
           undefined
         }
         // a browser must not offer the secret URL again
-        autoComplete={isHidden || service ? 'off' : undefined}
-        defaultValue={isHidden ? '' : shown?.url}
+        autoComplete={isForChat ? 'off' : undefined}
+        defaultValue={isHidden ? '' : of?.url}
         required={!isHidden}
-        problem={problem === t.badUrl ? urlProblem : null}
+        problem={urlProblem}
       />
       <TextField
         label={t.description}
@@ -107,40 +167,39 @@ export function EndpointForm(props: {
         maxLength={1024}
         defaultValue={of?.description ?? ''}
       />
-      <TypesField value={types} onChange={setTypes} problem={isEmpty ? t.chooseOne : null} />
+      <TypesField defaultValue={of?.types ?? null} problem={problems.types} />
       {of !== undefined && <EndpointFilter endpoint={of} />}
-      {!isHidden && service === undefined && (
+      {!isForChat && (
         <>
-          <AuthField key={`auth ${round}`} of={shown} />
-          <HeadersField key={`headers ${round}`} of={shown} />
+          <AuthField of={of} />
+          <HeadersField of={of} />
         </>
       )}
       <Checkbox
         label={t.logAnswers}
         help={words.logAnswersHelp}
-        isChecked={logAnswers ?? of?.logAnswers ?? false}
-        onChange={setLogAnswers}
+        name="logAnswers"
+        defaultChecked={of?.logAnswers ?? false}
       />
-      {problem !== t.badUrl && <Problem error={error} />}
-      <div className={css.actions}>
-        <Button type="submit" look="main" isBusy={isPending}>
-          {submit}
-        </Button>
-        {cancel}
-      </div>
-    </form>
+      {(problems.url ?? problems.types) === undefined && <Problem error={attempt.error} />}
+    </>
   )
 }
 
-/** Saves what a function reads from the form. `round` changes when the fields have to forget credentials. */
-function useSave(of: Endpoint | undefined, save: (input: EndpointInput) => Promise<Endpoint | void>) {
-  const [{ saved, round }, setSaved] = useState<{ saved?: Endpoint; round: number }>({ round: 0 })
-  const mutation = useAction({
-    async mutationFn(read: () => EndpointInput) {
-      const input = read()
-      const endpoint = await save(input)
-      if (endpoint && hasCredentials(input)) setSaved({ saved: endpoint, round: round + 1 })
-    },
-  })
-  return { ...mutation, shown: saved ?? of, round }
+function inputIn(given: FormData): EndpointInput {
+  const { text } = formValues(given)
+  return {
+    url: text('url'),
+    description: text('description') || null,
+    types: typesIn(given),
+    logAnswers: given.has('logAnswers'),
+    // the form of a chat has no fields for them
+    ...(given.has('auth') && credentialsIn(given)),
+  }
+}
+
+/** Under a link that hides some types, the server would accept an empty list. @throws INVALID_INPUT */
+function withTypes<Input extends Partial<EndpointInput>>(input: Input): Input {
+  if (input.types?.length === 0) throw invalidInput('types', 'must not be empty')
+  return input
 }

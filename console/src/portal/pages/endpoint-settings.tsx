@@ -1,29 +1,33 @@
 import { useState } from 'react'
+import { stillTrue } from '../../parts/still-true.ts'
+import { useAction } from '../../parts/use-action.ts'
 import { hasOwnFormat, isChat, shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
-import { Answer, tellProblem } from '../parts/states.tsx'
-import { goTo } from '../route.ts'
+import { useTellProblem } from '../parts/problem.tsx'
+import { Answer } from '../parts/states.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Banner } from './banner.tsx'
-import { EndpointForm } from './endpoint-form.tsx'
+import { DeleteDialog } from './delete-dialog.tsx'
+import { ChangeForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
 import { SecretPanel } from './secret-panel.tsx'
-import { useAction } from '../../parts/use-action.ts'
+import { keepSecret, uncopiedSecret } from './uncopied-secrets.ts'
 
 /** Changes an endpoint, its secret and whether it is there at all. */
 export function EndpointSettings({ id }: { id: string }) {
   const t = useTexts()
   const endpoint = useEndpoint(id)
+  const known = stillTrue(endpoint)
   return (
     <Page
       title={t.settings}
-      back={{ to: `#/endpoints/${id}`, label: endpoint.data ? shownUrl(endpoint.data) : t.endpoints }}
+      back={known ? { to: `#/endpoints/${id}`, label: shownUrl(known) } : { to: '#/', label: t.endpoints }}
     >
       <Answer query={endpoint}>{(found) => <Settings endpoint={found} />}</Answer>
     </Page>
@@ -36,47 +40,34 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
   const words = useEndpointTexts()
   const { client } = useAccess()
   const [notice, tell] = useState<NoticeProps>()
-  const [sent, tellSent] = useState<NoticeProps>()
+  const [hasChanged, setChanged] = useState(false)
   const [isDeleting, setDeleting] = useState(false)
+  const showState = (): void => {
+    setChanged(true)
+    tell(undefined)
+  }
+  // it stays on this view, which may have unsaved edits or a new secret
   const pause = useAction({
     mutationFn: () => client.webhooks.pause(id),
-    onSuccess() {
-      goTo('endpoints', id)
-    },
-    onError: tellProblem(t, tell),
-  })
-  const remove = useAction({
-    mutationFn: () => client.webhooks.delete(id),
-    onSuccess() {
-      goTo()
-    },
+    onSuccess: showState,
+    onError: useTellProblem(tell),
   })
   return (
     <>
-      <EndpointForm
-        of={endpoint}
-        submit={t.save}
-        save={async (input) => {
-          const saved = await client.webhooks.update(id, input)
-          tell({ title: t.saved })
-          tellSent(undefined)
-          return saved
-        }}
-      />
-      <Outcome notice={notice} />
-      {notice?.title === t.saved && <Banner endpoint={endpoint} notice={sent} tell={tellSent} />}
-      {!isChat(endpoint) && <Signing endpoint={endpoint} />}
+      <ChangeForm endpoint={endpoint} onSaved={showState} />
+      {hasChanged ? <Banner endpoint={endpoint} notice={notice} tell={tell} /> : <Outcome notice={notice} />}
       {state === 'active' && (
         <section className={css.part}>
           <div>
             <h2>{t.pause}</h2>
-            <p>{t.pausedHelp}</p>
+            <p>{words.pausedHelp}</p>
           </div>
           <Button isBusy={pause.isPending} onClick={() => pause.mutate()}>
             {t.pause}
           </Button>
         </section>
       )}
+      {!isChat(endpoint) && <Signing endpoint={endpoint} />}
       <section className={css.part}>
         <div>
           <h2>{t.delete}</h2>
@@ -86,17 +77,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           {t.delete}
         </Button>
       </section>
-      {isDeleting && (
-        <Dialog
-          title={t.ask(t.delete)}
-          confirm={t.delete}
-          danger
-          action={remove}
-          onClose={() => setDeleting(false)}
-        >
-          <p>{words.deleteHelp}</p>
-        </Dialog>
-      )}
+      {isDeleting && <DeleteDialog endpoint={endpoint} onClose={() => setDeleting(false)} />}
     </>
   )
 }
@@ -109,7 +90,9 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
   const [isAsking, setAsking] = useState(false)
   const rotate = useAction({
     mutationFn: () => client.webhooks.rotateSecret(endpoint.id),
+    onSuccess: ({ secret }) => keepSecret(endpoint.id, secret),
   })
+  const [uncopied] = useState(uncopiedSecret(endpoint.id))
   const [title, action, overlap] =
     endpoint.signature === 'v1'
       ? [t.secret, t.newSecret, words.newSecretHelp]
@@ -129,7 +112,7 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
       )}
       <SecretPanel
         endpoint={{ ...endpoint, ...rotate.data }}
-        secret={rotate.data?.secret}
+        secret={rotate.data?.secret ?? uncopied}
         isNew={rotate.isSuccess && !isAsking}
       />
       {isAsking && (

@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { EndpointHealth } from '../../parts/endpoint-health.tsx'
+import { stillTrue } from '../../parts/still-true.ts'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Button, ButtonLink } from '../parts/button.tsx'
@@ -8,7 +9,6 @@ import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { EndpointState } from '../parts/endpoint-state.tsx'
 import { EndpointTypes } from '../parts/endpoint-types.tsx'
 import { Fold } from '../parts/fold.tsx'
-import type { NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
 import { useRoute } from '../route.ts'
@@ -19,9 +19,11 @@ import { Deliveries } from './deliveries.tsx'
 import css from './endpoint.module.css'
 import { EndpointFormat } from './format-field.tsx'
 import { History } from './history.tsx'
+import { LastTest } from './last-test.tsx'
 import { ResendDialog } from './resend-dialog.tsx'
 import { ResendProgress } from './resend-progress.tsx'
 import { TestButton } from './test-button.tsx'
+import { useUntilOutdated, type ActionNotice } from './use-until-outdated.ts'
 
 export function useEndpoint(id: string) {
   const { client } = useAccess()
@@ -36,7 +38,8 @@ export function EndpointPage({ id }: { id: string }) {
   const t = useTexts()
   const endpoint = useEndpoint(id)
   const View = useRoute()[2] === 'history' ? History : Shown
-  if (endpoint.data !== undefined) return <View endpoint={endpoint.data} />
+  const known = stillTrue(endpoint)
+  if (known !== undefined) return <View endpoint={known} />
   return (
     <Page title={t.endpoints} back={{ to: '#/', label: t.endpoints }}>
       <Answer query={endpoint}>{() => null}</Answer>
@@ -50,7 +53,8 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
   const { client, readOnly } = useAccess()
   const { id, description, state, suspended, missed, filter } = endpoint
   const isSending = state === 'active' && !suspended
-  const [notice, tell] = useState<NoticeProps>()
+  const [told, tell] = useState<ActionNotice>()
+  const notice = useUntilOutdated(told, endpoint)
   const [isResending, setResending] = useState(false)
   const actions = !readOnly && (
     <>
@@ -79,6 +83,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
     >
       <Banner endpoint={endpoint} notice={notice} tell={tell} />
       {endpoint.resend && <ResendProgress endpoint={endpoint} resend={endpoint.resend} tell={tell} />}
+      {endpoint.lastTest && !notice?.test && <LastTest test={endpoint.lastTest} />}
       <Fold label={t.health.title}>
         <EndpointHealth client={client} webhook={endpoint} words={t} />
       </Fold>

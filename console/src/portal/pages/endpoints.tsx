@@ -38,7 +38,9 @@ export function EndpointsPage() {
   return (
     <Page title={t.webhooks} lead={t.lead} actions={found.length > 0 && add}>
       {found.some(({ suspended }) => suspended) && <Notice tone="warn" title={t.suspendedHelp} />}
-      {quota && isFull(quota) && <LimitReached quota={quota} />}
+      {quota && isFull(quota) && (
+        <LimitReached quota={quota} listed={endpoints.hasNextPage ? quota.used : found.length} />
+      )}
       <Answer query={endpoints}>
         {() =>
           found.length > 0 ? (
@@ -52,7 +54,7 @@ export function EndpointsPage() {
           ) : (
             <div className={list.list}>
               <Empty title={t.noEndpoints} action={add}>
-                {isFull(quota) ? undefined : t.noEndpointsHelp}
+                {isFull(quota) || readOnly ? undefined : t.noEndpointsHelp}
               </Empty>
             </div>
           )

@@ -1,21 +1,23 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import { describeChange, type HistoryEntry, type HistoryWords } from '../../parts/history-words.ts'
+import { describeChange, type HistoryEntry } from '../../parts/history-words.ts'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
 import { Answer, More } from '../parts/states.tsx'
 import { Time } from '../parts/time.tsx'
-import { useEndpointTexts } from '../texts/endpoint-texts.ts'
+import { useEndpointTexts, type EndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
+import { disabledText } from './disabled-text.ts'
 import css from './history.module.css'
 
 /** Who has changed the endpoint, and when. */
 export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
   const { id } = endpoint
   const t = useTexts()
-  const words = useEndpointTexts().history
+  const texts = useEndpointTexts()
+  const words = texts.history
   const { client } = useAccess()
   const history = useInfiniteQuery({
     queryKey: ['history', id],
@@ -28,8 +30,8 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
     url: t.url,
     description: t.description,
     types: t.eventTypes,
-    auth: t.credentials.auth,
-    secretHeaders: t.credentials.headers,
+    auth: texts.credentials.auth,
+    secretHeaders: texts.credentials.headers,
     logAnswers: t.logAnswers,
   }
   return (
@@ -46,7 +48,10 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
                     <Time at={entry.at} />
                   </span>
                   {entry.url && <UrlChange {...entry.url} />}
-                  <span className={list.quiet}>{describeActor(entry.by, words)}</span>
+                  <span className={list.quiet}>
+                    {describeActor(entry.by, texts)}
+                    {entry.reason !== undefined && ` · ${disabledText(t, texts, entry.reason)}`}
+                  </span>
                 </li>
               ))}
             </ul>
@@ -74,7 +79,11 @@ function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
   )
 }
 
-export function describeActor({ kind, name, isCustomer }: HistoryEntry['by'], words: HistoryWords): string {
+export function describeActor(
+  { kind, name, isCustomer }: HistoryEntry['by'],
+  { history: words, automatic }: EndpointTexts,
+): string {
+  if (kind === 'system') return automatic
   if (!isCustomer) return name ?? words.byOperator
   if (kind === 'portal') return name === null ? words.byPortal : `${name} · ${words.byPortal}`
   return name === null ? words.byCustomer : `${words.byCustomer} (${name})`

@@ -7,7 +7,7 @@ import { Dialog } from '../parts/dialog.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
-import { Problem } from '../parts/states.tsx'
+import { Problem } from '../parts/problem.tsx'
 import type { Texts } from '../texts/en.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
@@ -53,15 +53,15 @@ export function ResendDialog(props: {
       <PeriodFields value={period} onChange={setPeriod} />
       <div aria-live="polite">
         {cost.isLoading && <p>{words.resend.counting}</p>}
-        {cost.data && <Cost endpoint={endpoint} cost={cost.data} />}
-        <Problem error={cost.error} />
+        {cost.data && <Cost endpoint={endpoint} since={since!} cost={cost.data} />}
+        <Problem error={cost.error} reasons={{ SERVER_UNREACHABLE: t.noAnswer }} />
       </div>
       <p className={fields.help}>{words.resendHelp}</p>
     </Dialog>
   )
 }
 
-function Cost({ endpoint, cost }: { endpoint: Endpoint; cost: Estimate }): ReactNode {
+function Cost({ endpoint, since, cost }: { endpoint: Endpoint; since: Date; cost: Estimate }): ReactNode {
   const { capped, waitMs } = cost
   const t = useTexts()
   const words = useEndpointTexts().resend
@@ -69,11 +69,13 @@ function Cost({ endpoint, cost }: { endpoint: Endpoint; cost: Estimate }): React
   return (
     <>
       <p>
-        <b>{words.count(amountOf(t, endpoint, cost))}</b> {capped && words.capped}
+        <b>{words.count(amountOf(t, endpoint, cost))}</b> {capped && words.capped}{' '}
+        {!isEmpty(cost) && since < new Date(endpoint.createdAt) && words.includesEarlier}
       </p>
       {!isEmpty(cost) && (
         <p>
-          {words.delays} {waitMs !== null && wait(localSpan(Math.max(waitMs, 2_000), t.language))}
+          {words.delays[endpoint.ordering]}{' '}
+          {waitMs !== null && wait(localSpan(Math.max(waitMs, 2_000), t.language))}
         </p>
       )}
     </>

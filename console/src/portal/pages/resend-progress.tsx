@@ -3,7 +3,7 @@ import type { ReactNode } from 'react'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Notice, type NoticeProps } from '../parts/notice.tsx'
-import { tellProblem } from '../parts/states.tsx'
+import { useTellProblem } from '../parts/problem.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { useAction } from '../../parts/use-action.ts'
@@ -29,7 +29,7 @@ export function ResendProgress(props: {
   const stop = useAction({
     mutationFn: () => client.webhooks.stopResend(id),
     onSuccess: () => tell({ title: words.stopped }),
-    onError: tellProblem(t, tell),
+    onError: useTellProblem(tell),
   })
   const amount = (count: number, isCapped: boolean): string =>
     `${count.toLocaleString(t.language)}${isCapped ? '+' : ''}`
@@ -42,7 +42,7 @@ export function ResendProgress(props: {
     <Notice title={t.resending} action={action}>
       {!leftCapped && !totalCapped && <progress aria-label={t.resending} max={total} value={total - left} />}
       <p aria-live="off">
-        {words.left(amount(left, leftCapped), amount(total, totalCapped))} {words.delays}
+        {words.left(amount(left, leftCapped), amount(total, totalCapped))} {words.delays[endpoint.ordering]}
       </p>
       {!readOnly && <p>{words.stopHelp}</p>}
     </Notice>

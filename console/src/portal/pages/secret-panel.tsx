@@ -6,6 +6,7 @@ import { Snippet } from '../parts/snippet.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import css from './secret-panel.module.css'
+import { forgetSecret } from './uncopied-secrets.ts'
 import { publicKeyCode, secretCode } from './verify-code.ts'
 
 /**
@@ -27,7 +28,13 @@ export function SecretPanel(props: {
     return (
       <>
         {secret !== undefined && (
-          <Value title={t.secret} help={words.secretHelp} text={secret} isNew={isNew} />
+          <Value
+            title={t.secret}
+            help={words.secretHelp}
+            text={secret}
+            isNew={isNew}
+            onCopy={() => forgetSecret(id)}
+          />
         )}
         {hasCode && <VerifyCode code={secretCode} />}
       </>
@@ -44,8 +51,8 @@ export function SecretPanel(props: {
   )
 }
 
-function Value(props: { title: string; help?: string; text: string; isNew?: boolean }) {
-  const { title, help, text, isNew = false } = props
+function Value(props: { title: string; help?: string; text: string; isNew?: boolean; onCopy?: () => void }) {
+  const { title, help, text, isNew = false, onCopy } = props
   const heading = useRef<HTMLHeadingElement>(null)
   const helpId = useId()
   useEffect(() => {
@@ -57,7 +64,7 @@ function Value(props: { title: string; help?: string; text: string; isNew?: bool
         {title}
       </h2>
       {help !== undefined && <p id={helpId}>{help}</p>}
-      <Snippet text={text} label={title} />
+      <Snippet text={text} label={title} onCopy={onCopy} />
     </section>
   )
 }

@@ -2,22 +2,22 @@ import { useState, type ReactNode } from 'react'
 import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { typesOf } from '../../parts/types-of.ts'
+import { useAction } from '../../parts/use-action.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint, type TestOutcome } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Select } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
-import type { NoticeProps } from '../parts/notice.tsx'
-import { tellProblem } from '../parts/states.tsx'
+import { useTellProblem } from '../parts/problem.tsx'
 import type { Texts } from '../texts/en.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { useEventTypes } from './types-field.tsx'
-import { useAction } from '../../parts/use-action.ts'
+import type { ActionNotice } from './use-until-outdated.ts'
 
 /** Sends a test event. If the endpoint's types have examples, it asks which one. */
-export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
+export function TestButton(props: { endpoint: Endpoint; tell: (notice: ActionNotice) => void }): ReactNode {
   const { endpoint, tell } = props
   const t = useTexts()
   const words = useEndpointTexts()
@@ -28,6 +28,7 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
   const [type, setType] = useState('')
   const chosen = types.find((one) => one.type === type)
   const test = useAction({ mutationFn: () => client.webhooks.test(endpoint.id, { type: chosen?.type }) })
+  const tellProblem = useTellProblem(tell)
   const report = (outcome: TestOutcome): void => tell(noticeOf(t, endpoint, outcome))
   return (
     <>
@@ -36,7 +37,7 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
         onClick={() =>
           types.length > 0
             ? setAsking(true)
-            : test.mutate(undefined, { onSuccess: report, onError: tellProblem(t, tell) })
+            : test.mutate(undefined, { onSuccess: report, onError: tellProblem })
         }
       >
         {t.sendTest}
@@ -67,11 +68,12 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
   )
 }
 
-function noticeOf(t: Texts, endpoint: Endpoint, outcome: TestOutcome): NoticeProps {
+function noticeOf(t: Texts, endpoint: Endpoint, outcome: TestOutcome): ActionNotice {
   const { delivered, status, error, answer, formatError } = outcome
   if (formatError !== undefined) return { tone: 'warn', title: t.notPrepared }
   const words = isChat(endpoint) ? t.chat : t
   return {
+    test: delivered ? 'worked' : 'failed',
     tone: delivered ? 'good' : 'bad',
     title: delivered ? words.testWorked : words.testFailed,
     children: (

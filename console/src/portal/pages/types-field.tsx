@@ -23,13 +23,15 @@ export function useEventTypes() {
   })
 }
 
-/** Which events an endpoint gets; null: all. An empty list is none yet. */
-export function TypesField(props: {
-  value: string[] | null
-  onChange: (value: string[] | null) => void
-  problem: string | null
-}) {
-  const { value, onChange, problem } = props
+/** What a form's {@link TypesField} has; null: all. An empty list is none yet. */
+export function typesIn(given: FormData): string[] | null {
+  return JSON.parse(String(given.get('types')))
+}
+
+/** Which events an endpoint gets. */
+export function TypesField(props: { defaultValue: string[] | null; problem: string | undefined }) {
+  const { defaultValue, problem } = props
+  const [value, onChange] = useState(defaultValue)
   const t = useTexts()
   const words = useEndpointTexts()
   const { data, errorUpdateCount } = useEventTypes()
@@ -38,6 +40,7 @@ export function TypesField(props: {
   return (
     <fieldset className={css.field}>
       <legend>{t.events}</legend>
+      <input type="hidden" name="types" value={JSON.stringify(value)} />
       <label className={css.choice}>
         <input type="radio" name="which" checked={value === null} onChange={() => onChange(null)} />
         {words.everything}
@@ -55,12 +58,12 @@ export function TypesField(props: {
           <TextField
             label={t.eventTypes}
             rows={3}
-            name="types"
             defaultValue={value.join('\n')}
+            onChange={({ target }) => onChange(target.value.split(/[\s,;]+/).filter(Boolean))}
             help={words.typesHelp}
           />
         ))}
-      {problem !== null && (
+      {problem !== undefined && (
         <p className={fields.problem} role="alert">
           {problem}
         </p>

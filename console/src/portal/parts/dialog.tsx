@@ -4,7 +4,7 @@ import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
 import css from './dialog.module.css'
 import { ExpiredNotice } from './expired.tsx'
-import { Problem } from './states.tsx'
+import { Problem } from './problem.tsx'
 
 /** Asks before something is done. It closes when the action has worked, and says why when that fails. */
 export function Dialog<Result>(props: {
@@ -33,6 +33,8 @@ export function Dialog<Result>(props: {
       className={css.dialog}
       aria-labelledby={titleId}
       onClose={onClose}
+      // browsers only let a page refuse the first Escape
+      closedby={action.isPending ? 'none' : undefined}
       onCancel={(event) => action.isPending && event.preventDefault()}
     >
       <h2 id={titleId}>{title}</h2>

@@ -1,4 +1,4 @@
-import { useId, type ComponentProps, type ReactNode } from 'react'
+import { useId, type ChangeEventHandler, type ComponentProps, type ReactNode } from 'react'
 import css from './fields.module.css'
 
 interface TextFieldProps {
@@ -11,7 +11,10 @@ interface TextFieldProps {
 
 /** One line, or several with `rows`. */
 export function TextField(
-  props: TextFieldProps & { rows?: number } & Omit<ComponentProps<'input'>, 'className' | 'ref'>,
+  props: TextFieldProps & {
+    rows?: number
+    onChange?: ChangeEventHandler<HTMLInputElement | HTMLTextAreaElement>
+  } & Omit<ComponentProps<'input'>, 'className' | 'ref' | 'onChange'>,
 ) {
   const { label, note, help, problem, rows, ...input } = props
   const id = useId()
@@ -37,6 +40,7 @@ export function TextField(
           placeholder={input.placeholder}
           spellCheck={false}
           defaultValue={input.defaultValue}
+          onChange={input.onChange}
         />
       )}
       {hasAbout && (
@@ -57,20 +61,14 @@ export function TextField(
 export function Checkbox(props: {
   label: string
   help: string
-  isChecked: boolean
-  onChange: (isChecked: boolean) => void
+  name: string
+  defaultChecked: boolean
 }): ReactNode {
-  const { label, help, isChecked, onChange } = props
+  const { label, help, ...input } = props
   const id = useId()
   return (
     <div className={css.checkbox}>
-      <input
-        id={id}
-        type="checkbox"
-        aria-describedby={`${id}-about`}
-        checked={isChecked}
-        onChange={({ target }) => onChange(target.checked)}
-      />
+      <input id={id} type="checkbox" aria-describedby={`${id}-about`} {...input} />
       <label className={css.label} htmlFor={id}>
         {label}
       </label>

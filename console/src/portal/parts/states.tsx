@@ -3,12 +3,11 @@ import { isMillraceError } from 'millrace/errors'
 import type { ReactNode } from 'react'
 import css from '../../parts/states.module.css'
 import { stillTrue } from '../../parts/still-true.ts'
-import { isExpired } from '../api.ts'
+import { isExpired, isUnanswered } from '../api.ts'
 import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
 import fields from './fields.module.css'
-import type { NoticeProps } from './notice.tsx'
 
 export function Loading() {
   const t = useTexts()
@@ -46,8 +45,12 @@ export function Answer<Data>({
   if (data !== undefined) return children(data)
   if (query.error === null) return <Loading />
   if (isExpired(query.error)) return <Empty title={t.notLoaded} />
-  const title = problemText(t, query.error)
-  return <Empty title={title}>{title === t.noAnswer ? t.noAnswerHelp : undefined}</Empty>
+  if (isUnanswered(query.error)) return <Empty title={t.notLoaded}>{t.noAnswerHelp}</Empty>
+  return (
+    <div role="alert">
+      <Empty title={whyNotLoaded(t, query.error)} />
+    </div>
+  )
 }
 
 /** Leads to the next page of a list, where there is one. */
@@ -75,39 +78,8 @@ export function Found({ count, hasMore }: { count: number | undefined; hasMore?:
   )
 }
 
-/** Why a form or a dialog has failed. An expired link has its own notice. */
-export function Problem({ error }: { error: Error | null }): ReactNode {
-  const t = useTexts()
-  if (error === null || isExpired(error)) return null
-  return (
-    <p className={fields.problem} role="alert">
-      {problemText(t, error)}
-    </p>
-  )
-}
-
-/** The `onError` of an action that reports in a notice, like {@link Problem}. */
-export function tellProblem(t: Texts, tell: (notice: NoticeProps) => void): (error: Error) => void {
-  return (error) => {
-    if (!isExpired(error)) tell({ tone: 'bad', title: problemText(t, error) })
-  }
-}
-
-/** What went wrong, for a customer: the server's words are for programmers, and in English. */
-export function problemText(t: Texts, error: unknown): string {
-  if (!isMillraceError(error)) return t.failed
-  const { code, details } = error
-  const field = String(details.field)
-  if (details.reason === 'origin') return t.credentialsAgain
-  if (details.reason === 'otherTypes') return t.otherTypes
-  if (field === 'types') return t.typeNotOffered
-  if (details.maxWebhooks !== undefined) return `${t.limit.reached}. ${t.limit.ask}`
-  if (code === 'CONFLICT' && field === 'format') return t.formatElsewhere
-  if (field === 'auth.tokenUrl') return `${t.credentials.tokenUrl}: ${t.badUrl}`
-  if (field.startsWith('auth')) return t.badAuth
-  if (/^(?:secretHeaders|headerPrefix)/.test(field)) return t.badHeaders
-  if (code === 'TARGET_FORBIDDEN' || (code === 'INVALID_INPUT' && field === 'url')) return t.badUrl
-  if (code === 'NOT_FOUND') return t.gone
-  if (code === 'SERVER_UNREACHABLE') return t.noAnswer
-  return t.failed
+/** Why something can't be shown, for a customer: the server's words are for programmers, and in English. */
+export function whyNotLoaded(t: Texts, error: Error): string {
+  if (isMillraceError(error) && error.code === 'NOT_FOUND') return t.gone
+  return isUnanswered(error) ? t.noAnswer : t.failed
 }

@@ -25,14 +25,17 @@ export const texts: Texts = {
   expiredKept: 'Es wird nichts mehr aktualisiert oder gespeichert. Was hier steht, können Sie noch kopieren.',
   continueAt: (host) => `Weiter bei ${host} (neuer Tab)`,
   notLoaded: 'Nicht geladen',
+  noLink: 'Diesem Tab fehlt Ihr Link',
+  noLinkHelp:
+    'Zum Schutz Ihrer Daten funktioniert diese Seite nur in dem Tab, in dem Sie sie geöffnet haben. Kehren Sie dorthin zurück, oder öffnen Sie sie noch einmal aus Ihrer App.',
+  closeTab: 'Diesen Tab schließen',
+  readOnly: 'Dieser Link ist nur zum Lesen: Sie können hier nichts ändern oder senden.',
   noAnswer: 'Der Server antwortet nicht',
   idle: 'Die Seite wird erst wieder aktualisiert, wenn Sie sie benutzen.',
   noAnswerHelp: 'Diese Seite versucht es von selbst noch einmal.',
+  outOfDate: 'Was Sie sehen, ist vielleicht nicht mehr aktuell.',
   failed: 'Das hat nicht geklappt.',
-  formatElsewhere:
-    'Diese Seite kann keine Anfragen im Format dieses Endpunkts erstellen. Lösen Sie zum Testen ein echtes Ereignis aus.',
   gone: 'Dieser Endpunkt wurde gelöscht.',
-  badUrl: 'Geben Sie eine öffentliche Adresse ein, die mit https:// beginnt',
 
   noEndpoints: 'Noch keine Endpunkte',
   noEndpointsHelp:
@@ -42,6 +45,8 @@ export const texts: Texts = {
     reached: 'Sie können keinen weiteren Endpunkt hinzufügen',
     usage: (used, max) => `Genutzte Endpunkte: ${used}. Ihr Limit: ${max}.`,
     deleteSome: (count) => `Um einen hinzuzufügen, löschen Sie zuerst ${count}.`,
+    elsewhere: (count) =>
+      `Mitgezählt, aber hier nicht sichtbar, weil für andere Arten von Ereignissen: ${count}.`,
     ask: 'Für ein höheres Limit wenden Sie sich an uns.',
   },
   url: 'URL des Endpunkts',
@@ -50,7 +55,6 @@ export const texts: Texts = {
   events: 'Ereignisse',
   findType: 'Typ suchen',
   noTypes: 'Kein Ereignistyp passt dazu.',
-  chooseOne: 'Wählen Sie mindestens einen Typ aus.',
   example: 'Beispiel',
   fields: 'Felder der Ereignisdaten',
   required: 'Pflichtfeld',
@@ -95,34 +99,6 @@ export const texts: Texts = {
   },
   notPrepared: 'Wir konnten die Anfrage nicht erstellen. Das liegt an uns, nicht an Ihnen.',
 
-  credentials: {
-    auth: 'Authentifizierung',
-    none: 'Keine',
-    keep: 'Unverändert',
-    username: 'Benutzername',
-    password: 'Passwort',
-    tokenUrl: 'Token-URL',
-    clientId: 'Client-ID',
-    clientSecret: 'Client-Secret',
-    scope: 'Scope',
-    audience: 'Audience',
-    inBody: 'ID und Secret im Body statt in einem Header senden',
-    headers: 'Geheime Header',
-    headersHelp: 'Einer pro Zeile. Die Werte werden nie wieder angezeigt.',
-    savedHeaders: (names) => `Gespeichert: ${names}. Ihre Eingabe ersetzt sie alle.`,
-    removeHeaders: 'Gespeicherte Header entfernen',
-  },
-  typeNotOffered:
-    'Einige dieser Ereignistypen stehen Ihnen nicht zur Verfügung. Entfernen Sie sie, und speichern Sie erneut.',
-  otherTypes:
-    'Dieser Endpunkt erhält auch Ereignistypen, die hier nicht verfügbar sind. Darum können Sie keinen ganzen Zeitraum erneut senden, sondern nur einzelne Ereignisse.',
-  credentialsAgain:
-    'Die URL zeigt auf einen anderen Server. Geben Sie Authentifizierung und Header erneut ein, oder entfernen Sie sie.',
-  badAuth:
-    'Prüfen Sie die Authentifizierung. Der Benutzername darf keinen Doppelpunkt enthalten. Verwenden Sie nur eines: diese Einstellung, ein Passwort in der URL oder einen Authorization-Header.',
-  badHeaders:
-    'Schreiben Sie jeden Header als Name: Wert, in ASCII. Namen wie Host und webhook-id sind reserviert. Content-Type kann nur application/json; charset=utf-8 sein.',
-
   secret: 'Signaturschlüssel',
   publicKey: 'Öffentlicher Schlüssel',
 
@@ -135,10 +111,6 @@ export const texts: Texts = {
   failing: 'Schlägt fehl',
   suspended: 'Ausgesetzt',
   suspendedHelp: 'Die Zustellung ist ausgesetzt. Ihre Ereignisse warten, solange wir sie speichern.',
-  disabledGone:
-    'Ihr Server hat mit 410 Gone geantwortet. Das heißt: Dorthin soll nichts mehr geschickt werden.',
-  disabledFailing: (time) => `${time} lang ist jeder Versuch fehlgeschlagen.`,
-  disabledRefused: (answer) => `Der Dienst hat diese URL abgelehnt, mit der Antwort ${answer}`,
   disabledHelp:
     'Ereignisse warten hier, solange wir sie speichern. Prüfen Sie Ihren Server und schalten Sie den Endpunkt wieder ein.',
   slowdown: {
@@ -252,18 +224,8 @@ export const texts: Texts = {
     othersFollow: 'Die übrigen wartenden Ereignisse folgen.',
     held: 'Es wird nichts gesendet, bis die Zustellung fortgesetzt wird.',
   },
-  deadCount: (count) => `Aufgegebene Ereignisse: ${count}.`,
-  pausedHelp:
-    'Es wird nichts gesendet. Ihre Ereignisse warten, solange wir sie speichern, und werden später der Reihe nach zugestellt.',
   pause: 'Pausieren',
-  resumed: 'Die Pause ist beendet.',
   resume: 'Fortsetzen',
-  waited: (count) => `Wartende Ereignisse: ${count}.`,
-  skipAndResume: 'Überspringen und fortsetzen',
-  skipWaiting: 'Wartende Ereignisse überspringen',
-  skipWaitingHelp:
-    'Nur neue Ereignisse werden gesendet. Ereignisse, die auf einen weiteren Versuch warten, werden aufgegeben.',
-  resumedWithNew: 'Neue Ereignisse werden wieder gesendet.',
 
   sendTest: 'Testereignis senden',
   testWorked: 'Es funktioniert: Ihr Server hat das Testereignis angenommen.',

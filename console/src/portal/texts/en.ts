@@ -1,5 +1,4 @@
 import { causes, statusWords } from '../../parts/causes.ts'
-import { credentialWords } from '../../parts/credential-words.ts'
 import { healthWords, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
@@ -30,14 +29,17 @@ export const en = {
   expiredKept: 'Nothing is updated or saved any more. You can still copy what is here.',
   continueAt: (host: string) => `Continue at ${host} (new tab)`,
   notLoaded: 'Not loaded',
+  noLink: 'This tab doesn’t have your link',
+  noLinkHelp:
+    'To protect your data, this page only works in the tab in which you opened it. Go back to that tab, or open it again from the app that brought you here.',
+  closeTab: 'Close this tab',
+  readOnly: 'This link is read-only: you can’t change or send anything here.',
   noAnswer: 'The server is not responding',
   idle: 'Updates are paused until you use this page again.',
   noAnswerHelp: 'This page keeps trying.',
+  outOfDate: 'What you see may be out of date.',
   failed: 'That did not work.',
-  formatElsewhere:
-    'This page can’t create requests in this endpoint’s format. To try the endpoint, trigger a real event.',
   gone: 'This endpoint was deleted.',
-  badUrl: 'Enter a public address that begins with https://',
 
   noEndpoints: 'No endpoints yet',
   noEndpointsHelp: 'Add the address of your server. It gets a signed request for each event.',
@@ -46,6 +48,8 @@ export const en = {
     reached: 'You can’t add another endpoint',
     usage: (used: number, max: number) => `Endpoints in use: ${used}. Your limit: ${max}.`,
     deleteSome: (count: number) => `To add one, first delete ${count}.`,
+    elsewhere: (count: number) =>
+      `That includes ${count} for other kinds of events, which this page doesn’t show.`,
     ask: 'For a higher limit, contact us.',
   },
   url: 'Endpoint URL',
@@ -54,7 +58,6 @@ export const en = {
   events: 'Events',
   findType: 'Find a type',
   noTypes: 'No event types match.',
-  chooseOne: 'Choose at least one type.',
   example: 'Example',
   fields: 'Fields of the event data',
   required: 'required',
@@ -85,17 +88,6 @@ export const en = {
   sent: requestWords,
   notPrepared: 'We could not prepare the request. The problem is on our side, not yours.',
 
-  credentials: credentialWords,
-  typeNotOffered: 'Some of these event types aren’t available to you. Remove them, and save again.',
-  otherTypes:
-    'This endpoint also gets event types that aren’t available here, so you can’t resend a whole period. You can still send each event again.',
-  credentialsAgain:
-    'The URL points to another server. Enter the authentication and headers again, or remove them.',
-  badAuth:
-    'Check the authentication. A user name can’t contain a colon. Use only one of these: this setting, a password in the URL, an Authorization header.',
-  badHeaders:
-    'Write each header as name: value, in ASCII. Names such as Host and webhook-id are reserved. Content-Type can only be application/json; charset=utf-8.',
-
   secret: 'Signing secret',
   publicKey: 'Public key',
 
@@ -108,9 +100,6 @@ export const en = {
   failing: 'Failing',
   suspended: 'Suspended',
   suspendedHelp: 'Deliveries are suspended. Your events wait for as long as we store them.',
-  disabledGone: 'Your server answered 410 Gone, which tells us to stop sending.',
-  disabledFailing: (time: string) => `Every attempt failed for ${time}.`,
-  disabledRefused: (answer: string) => `The service refused this URL, with the response ${answer}`,
   disabledHelp:
     'Events wait here for as long as we store them. Check your server, then turn the endpoint on again.',
   health: healthWords,
@@ -118,17 +107,8 @@ export const en = {
   causes,
   ...statusWords,
   recovery: recoveryWords,
-  deadCount: (count: string) => `Events that were given up: ${count}.`,
-  pausedHelp:
-    'Nothing is sent. Your events wait for as long as we store them, and go out in order when you resume.',
   pause: 'Pause',
-  resumed: 'The pause has ended.',
   resume: 'Resume',
-  waited: (count: string) => `Waiting events: ${count}.`,
-  skipAndResume: 'Skip and resume',
-  skipWaiting: 'Skip the waiting events',
-  skipWaitingHelp: 'Only new events are sent. Events that wait for a retry are given up.',
-  resumedWithNew: 'New events are being sent again.',
 
   sendTest: 'Send test event',
   testWorked: 'It works: your server accepted the test event.',

@@ -1,8 +1,10 @@
+import { credentialWords } from '../../parts/credential-words.ts'
 import { historyWords } from '../../parts/history-words.ts'
 import { useTexts } from './texts.ts'
 
 const en = {
   history: historyWords,
+  credentials: credentialWords,
   chatUrl: {
     slack:
       'To get one, open your Slack app at api.slack.com/apps, turn on Incoming Webhooks, and add a webhook for a channel.',
@@ -16,7 +18,7 @@ const en = {
   plainTest: 'A plain test event',
   everything: 'All events, including types added later',
   chosen: 'Only the types that I choose',
-  typesHelp: 'One per line. Use * at the end to match several: order.*',
+  typesHelp: 'One per line, or separated by commas. Use * at the end to match several: order.*',
   chatAdded: 'New events are now posted to your channel.',
   added: 'Your endpoint is ready',
   toEndpoint: 'Go to the endpoint',
@@ -28,8 +30,12 @@ const en = {
   exampleHelp: 'This example is signed like a real event, so your server may act on it.',
   logAnswersHelp:
     'Deliveries then show the start of your server’s response, for up to 7 days. Responses to failures and retries are always logged.',
-  noDeliveriesHelp:
-    'Events show up here as they happen. Send a test event to see whether your server answers.',
+  noDeliveriesHelp: 'Events show up here as they happen.',
+  tryTest: 'Send a test event to see whether your server answers.',
+  testsNotListed: 'Test events aren’t listed.',
+  lastTestWorked: 'Last test: delivered',
+  lastTestFailed: 'Last test: failed',
+  failingSince: (time: string) => `Failing since ${time}.`,
   searchAndFilter: 'Search and filter',
   noneFoundHelp:
     'Enter the whole webhook-id header or the end of a key. Test events and deleted events can’t be found.',
@@ -53,6 +59,8 @@ const en = {
   emptyAnswer: 'The response was empty.',
   skippedHelp: 'This event was skipped. It is only sent if you ask for it.',
   givenUp: 'We have stopped trying. Later events no longer wait for it, and you can still send it again.',
+  toSkip: (count: string) => `Events that will be skipped: ${count}.`,
+  skipsLater: 'So will those that arrive before you confirm.',
   keptTrying: 'We keep trying.',
   resendHelp:
     'Events that already arrived are sent again, with the same webhook-id. If your server drops ids that it already knows, it will ignore them.',
@@ -60,14 +68,32 @@ const en = {
     counting: 'Counting the events…',
     count: (count: string) => `Events to resend: ${count}.`,
     capped: 'Counting stopped early, so there are more.',
-    delays: 'New events wait until the resend has ended.',
-    waitAbout: (time: string) => `That takes about ${time}.`,
-    waitAtLeast: (time: string) => `That takes more than ${time}.`,
+    includesEarlier: 'This includes any events of that period from before the endpoint was added.',
+    delays: {
+      stream: 'New events wait until the resend has ended.',
+      key: 'A new event waits for the resent events with its key. Others don’t have to, but a large resend delays them too.',
+      none: 'New events don’t have to wait, but a large resend delays them.',
+    },
+    waitAbout: (time: string) => `The resend takes about ${time}.`,
+    waitAtLeast: (time: string) => `The resend takes more than ${time}.`,
     left: (left: string, total: string) => `Events left: ${left} of ${total}.`,
     stop: 'Stop resending',
     stopHelp: 'If you stop it, new events are still delivered.',
     stopped: 'The resend has stopped.',
   },
+  disabledGone: 'Your server answered 410 Gone, which tells us to stop sending.',
+  disabledFailing: (time: string) => `Every attempt failed for ${time}.`,
+  disabledRefused: (answer: string) => `The service refused this URL, with the response ${answer}`,
+  deadCount: (count: string) => `Events that were given up: ${count}.`,
+  pausedHelp:
+    'Nothing is sent. Your events wait for as long as we store them, and go out in order when you resume.',
+  resumed: 'The pause has ended.',
+  waited: (count: string) => `Waiting events: ${count}.`,
+  skipAndResume: 'Skip and resume',
+  skipWaiting: 'Skip the waiting events',
+  skipWaitingHelp: 'Only new events are sent. Events that wait for a retry are given up.',
+  resumedWithNew: 'New events are being sent again.',
+  automatic: 'Automatically',
   oldUrl: 'Old URL',
   newUrl: 'New URL',
   newSecretHelp:
@@ -80,7 +106,9 @@ const en = {
   deleteHelp: 'It receives nothing from now on. Undelivered events can no longer be sent.',
 }
 
-const others: Partial<Record<string, typeof en>> = {
+export type EndpointTexts = typeof en
+
+const others: Partial<Record<string, EndpointTexts>> = {
   de: {
     history: {
       title: 'Änderungsverlauf',
@@ -93,11 +121,32 @@ const others: Partial<Record<string, typeof en>> = {
       suspended: 'Ausgesetzt',
       unsuspended: 'Aussetzung beendet',
       secret: 'Signaturschlüssel ersetzt',
+      disabled: 'Abgeschaltet',
+      resent: 'Erneutes Senden gestartet',
+      resendStopped: 'Erneutes Senden gestoppt',
+      skipped: 'Wartende Ereignisse übersprungen',
       offset: 'Ereignisse erneut gesendet oder übersprungen',
       otherSettings: 'Weitere Einstellungen',
       byPortal: 'In diesem Portal',
       byCustomer: 'Über die API',
       byOperator: 'Vom Absender',
+    },
+    credentials: {
+      auth: 'Authentifizierung',
+      none: 'Keine',
+      keep: 'Unverändert',
+      username: 'Benutzername',
+      password: 'Passwort',
+      tokenUrl: 'Token-URL',
+      clientId: 'Client-ID',
+      clientSecret: 'Client-Secret',
+      scope: 'Scope',
+      audience: 'Audience',
+      inBody: 'ID und Secret im Body statt in einem Header senden',
+      headers: 'Geheime Header',
+      headersHelp: 'Einer pro Zeile. Die Werte werden nie wieder angezeigt.',
+      savedHeaders: (names) => `Gespeichert: ${names}. Ihre Eingabe ersetzt sie alle.`,
+      removeHeaders: 'Gespeicherte Header entfernen',
     },
     chatUrl: {
       slack:
@@ -114,7 +163,7 @@ const others: Partial<Record<string, typeof en>> = {
     plainTest: 'Ein einfaches Testereignis',
     everything: 'Alle Ereignisse, auch künftige Typen',
     chosen: 'Nur ausgewählte Typen',
-    typesHelp: 'Einer pro Zeile. Ein * am Ende steht für beliebigen Text: order.*',
+    typesHelp: 'Einer pro Zeile oder durch Kommas getrennt. Ein * am Ende steht für beliebigen Text: order.*',
     chatAdded: 'Neue Ereignisse erscheinen jetzt in Ihrem Kanal.',
     added: 'Ihr Endpunkt ist bereit',
     toEndpoint: 'Zum Endpunkt',
@@ -127,8 +176,12 @@ const others: Partial<Record<string, typeof en>> = {
       'Dieses Beispiel ist wie ein echtes Ereignis signiert. Ihr Server könnte es also verarbeiten.',
     logAnswersHelp:
       'Zustellungen zeigen dann bis zu 7 Tage lang den Anfang der Antwort Ihres Servers. Antworten auf Fehlversuche und Wiederholungen werden immer protokolliert.',
-    noDeliveriesHelp:
-      'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
+    noDeliveriesHelp: 'Ereignisse erscheinen hier, sobald sie eintreten.',
+    tryTest: 'Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
+    testsNotListed: 'Testereignisse werden nicht aufgeführt.',
+    lastTestWorked: 'Letzter Test: zugestellt',
+    lastTestFailed: 'Letzter Test: fehlgeschlagen',
+    failingSince: (time) => `Schlägt fehl seit ${time}.`,
     searchAndFilter: 'Suchen und filtern',
     noneFoundHelp:
       'Geben Sie den ganzen Header webhook-id oder das Ende eines Schlüssels ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',
@@ -153,6 +206,8 @@ const others: Partial<Record<string, typeof en>> = {
     skippedHelp: 'Dieses Ereignis wurde übersprungen. Es wird nur auf Wunsch gesendet.',
     givenUp:
       'Es gibt keine weiteren Versuche. Spätere Ereignisse warten nicht mehr darauf, und es lässt sich erneut senden.',
+    toSkip: (count) => `Ereignisse, die übersprungen werden: ${count}.`,
+    skipsLater: 'Dazu kommen alle, die vor Ihrer Bestätigung eintreffen.',
     keptTrying: 'Wir versuchen es weiter.',
     resendHelp:
       'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id. Verwirft Ihr Server bekannte IDs, ignoriert er diese Ereignisse.',
@@ -160,7 +215,12 @@ const others: Partial<Record<string, typeof en>> = {
       counting: 'Ereignisse werden gezählt …',
       count: (count) => `Erneut zu sendende Ereignisse: ${count}.`,
       capped: 'Die Zählung wurde vorzeitig beendet, es sind also mehr.',
-      delays: 'Neue Ereignisse warten, bis das erneute Senden beendet ist.',
+      includesEarlier: 'Dazu gehören auch Ereignisse dieses Zeitraums von vor dem Hinzufügen des Endpunkts.',
+      delays: {
+        stream: 'Neue Ereignisse warten, bis das erneute Senden beendet ist.',
+        key: 'Ein neues Ereignis wartet auf die erneut gesendeten mit demselben Schlüssel. Andere müssen nicht warten, verzögern sich bei einer großen Menge aber auch.',
+        none: 'Neue Ereignisse müssen nicht warten, verzögern sich bei einer großen Menge aber.',
+      },
       waitAbout: (time) => `Geschätzte Dauer: ${time}.`,
       waitAtLeast: (time) => `Geschätzte Dauer: mehr als ${time}.`,
       left: (left, total) => `Verbleibende Ereignisse: ${left} von ${total}.`,
@@ -168,6 +228,21 @@ const others: Partial<Record<string, typeof en>> = {
       stopHelp: 'Wenn Sie es stoppen, werden neue Ereignisse trotzdem zugestellt.',
       stopped: 'Das erneute Senden wurde gestoppt.',
     },
+    disabledGone:
+      'Ihr Server hat mit 410 Gone geantwortet. Das heißt: Dorthin soll nichts mehr geschickt werden.',
+    disabledFailing: (time) => `${time} lang ist jeder Versuch fehlgeschlagen.`,
+    disabledRefused: (answer) => `Der Dienst hat diese URL abgelehnt, mit der Antwort ${answer}`,
+    deadCount: (count) => `Aufgegebene Ereignisse: ${count}.`,
+    pausedHelp:
+      'Es wird nichts gesendet. Ihre Ereignisse warten, solange wir sie speichern, und werden später der Reihe nach zugestellt.',
+    resumed: 'Die Pause ist beendet.',
+    waited: (count) => `Wartende Ereignisse: ${count}.`,
+    skipAndResume: 'Überspringen und fortsetzen',
+    skipWaiting: 'Wartende Ereignisse überspringen',
+    skipWaitingHelp:
+      'Nur neue Ereignisse werden gesendet. Ereignisse, die auf einen weiteren Versuch warten, werden aufgegeben.',
+    resumedWithNew: 'Neue Ereignisse werden wieder gesendet.',
+    automatic: 'Automatisch',
     oldUrl: 'Alte URL',
     newUrl: 'Neue URL',
     newSecretHelp:
@@ -192,11 +267,32 @@ const others: Partial<Record<string, typeof en>> = {
       suspended: 'Suspendido',
       unsuspended: 'Fin de la suspensión',
       secret: 'Secreto de firma sustituido',
+      disabled: 'Desactivado',
+      resent: 'Reenvío iniciado',
+      resendStopped: 'Reenvío detenido',
+      skipped: 'Eventos en espera omitidos',
       offset: 'Eventos reenviados u omitidos',
       otherSettings: 'Otros ajustes',
       byPortal: 'En este portal',
       byCustomer: 'Mediante la API',
       byOperator: 'Por el remitente',
+    },
+    credentials: {
+      auth: 'Autenticación',
+      none: 'Ninguna',
+      keep: 'Sin cambios',
+      username: 'Usuario',
+      password: 'Contraseña',
+      tokenUrl: 'URL del token',
+      clientId: 'ID de cliente',
+      clientSecret: 'Secreto de cliente',
+      scope: 'Scope',
+      audience: 'Audience',
+      inBody: 'Enviar el ID y el secreto en el cuerpo, no en una cabecera',
+      headers: 'Cabeceras secretas',
+      headersHelp: 'Una por línea. Sus valores no se vuelven a mostrar.',
+      savedHeaders: (names) => `Guardadas: ${names}. Lo que escribas las sustituye todas.`,
+      removeHeaders: 'Quitar las cabeceras guardadas',
     },
     chatUrl: {
       slack:
@@ -212,7 +308,7 @@ const others: Partial<Record<string, typeof en>> = {
     plainTest: 'Un evento de prueba simple',
     everything: 'Todos los eventos, también los tipos que se añadan después',
     chosen: 'Solo los tipos que elija',
-    typesHelp: 'Uno por línea. Un * al final equivale a cualquier texto: order.*',
+    typesHelp: 'Uno por línea, o separados por comas. Un * al final equivale a cualquier texto: order.*',
     chatAdded: 'Los eventos nuevos se publicarán en tu canal.',
     added: 'Tu endpoint está listo',
     toEndpoint: 'Ir al endpoint',
@@ -224,8 +320,12 @@ const others: Partial<Record<string, typeof en>> = {
     exampleHelp: 'Este ejemplo se firma como un evento real, así que tu servidor podría procesarlo.',
     logAnswersHelp:
       'Los envíos mostrarán el inicio de la respuesta de tu servidor durante un máximo de 7 días. Las respuestas a los intentos fallidos y a los reintentos se registran siempre.',
-    noDeliveriesHelp:
-      'Los eventos aparecen aquí cuando ocurren. Envía uno de prueba para ver si tu servidor responde.',
+    noDeliveriesHelp: 'Los eventos aparecen aquí cuando ocurren.',
+    tryTest: 'Envía uno de prueba para ver si tu servidor responde.',
+    testsNotListed: 'Los eventos de prueba no se incluyen.',
+    lastTestWorked: 'Última prueba: entregada',
+    lastTestFailed: 'Última prueba: fallida',
+    failingSince: (time) => `Falla desde el ${time}.`,
     searchAndFilter: 'Buscar y filtrar',
     noneFoundHelp:
       'Escribe la cabecera webhook-id completa o el final de una clave. Los eventos de prueba y los eliminados no se pueden encontrar.',
@@ -249,6 +349,8 @@ const others: Partial<Record<string, typeof en>> = {
     emptyAnswer: 'La respuesta estaba vacía.',
     skippedHelp: 'Este evento se omitió. Solo se envía si se solicita.',
     givenUp: 'No habrá más intentos. Los eventos posteriores ya no lo esperan, y se puede volver a enviar.',
+    toSkip: (count) => `Eventos que se omitirán: ${count}.`,
+    skipsLater: 'También los que lleguen antes de que confirmes.',
     keptTrying: 'Seguimos intentándolo.',
     resendHelp:
       'Los eventos que ya llegaron se envían otra vez, con el mismo webhook-id. Si tu servidor descarta los identificadores que ya conoce, los ignorará.',
@@ -256,7 +358,12 @@ const others: Partial<Record<string, typeof en>> = {
       counting: 'Contando los eventos…',
       count: (count) => `Eventos que se reenviarán: ${count}.`,
       capped: 'El recuento se detuvo antes de terminar, así que hay más.',
-      delays: 'Los eventos nuevos esperan hasta que termine el reenvío.',
+      includesEarlier: 'Esto incluye los eventos de ese periodo anteriores a la creación del endpoint.',
+      delays: {
+        stream: 'Los eventos nuevos esperan hasta que termine el reenvío.',
+        key: 'Un evento nuevo espera a los reenviados que tienen su misma clave. Los demás no tienen que esperar, pero un reenvío grande también los retrasa.',
+        none: 'Los eventos nuevos no tienen que esperar, pero un reenvío grande los retrasa.',
+      },
       waitAbout: (time) => `Duración estimada: ${time}.`,
       waitAtLeast: (time) => `Duración estimada: más de ${time}.`,
       left: (left, total) => `Eventos restantes: ${left} de ${total}.`,
@@ -264,6 +371,19 @@ const others: Partial<Record<string, typeof en>> = {
       stopHelp: 'Si lo detienes, los eventos nuevos se entregan igualmente.',
       stopped: 'El reenvío se ha detenido.',
     },
+    disabledGone: 'Tu servidor respondió 410 Gone, es decir, que no hay que enviarle nada más.',
+    disabledFailing: (time) => `Todos los intentos fallaron durante ${time}.`,
+    disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
+    deadCount: (count) => `Eventos abandonados: ${count}.`,
+    pausedHelp:
+      'No se envía nada. Tus eventos esperan mientras los conservemos, y saldrán en orden cuando lo reanudes.',
+    resumed: 'La pausa ha terminado.',
+    waited: (count) => `Eventos en espera: ${count}.`,
+    skipAndResume: 'Omitir y reanudar',
+    skipWaiting: 'Omitir los eventos en espera',
+    skipWaitingHelp: 'Solo se envían los eventos nuevos. Los que esperan un reintento se abandonan.',
+    resumedWithNew: 'Los eventos nuevos vuelven a enviarse.',
+    automatic: 'Automáticamente',
     oldUrl: 'URL anterior',
     newUrl: 'URL nueva',
     newSecretHelp:
@@ -287,11 +407,32 @@ const others: Partial<Record<string, typeof en>> = {
       suspended: 'Suspendu',
       unsuspended: 'Fin de la suspension',
       secret: 'Secret de signature remplacé',
+      disabled: 'Désactivé',
+      resent: 'Renvoi lancé',
+      resendStopped: 'Renvoi arrêté',
+      skipped: 'Événements en attente ignorés',
       offset: 'Événements renvoyés ou ignorés',
       otherSettings: 'Autres paramètres',
       byPortal: 'Dans ce portail',
       byCustomer: 'Via l’API',
       byOperator: 'Par l’expéditeur',
+    },
+    credentials: {
+      auth: 'Authentification',
+      none: 'Aucune',
+      keep: 'Inchangée',
+      username: 'Nom d’utilisateur',
+      password: 'Mot de passe',
+      tokenUrl: 'URL du jeton',
+      clientId: 'ID client',
+      clientSecret: 'Secret client',
+      scope: 'Scope',
+      audience: 'Audience',
+      inBody: 'Envoyer l’ID et le secret dans le corps plutôt que dans un en-tête',
+      headers: 'En-têtes secrets',
+      headersHelp: 'Un par ligne. Leurs valeurs ne seront plus affichées.',
+      savedHeaders: (names) => `Enregistrés : ${names}. Votre saisie les remplace tous.`,
+      removeHeaders: 'Retirer les en-têtes enregistrés',
     },
     chatUrl: {
       slack:
@@ -308,7 +449,8 @@ const others: Partial<Record<string, typeof en>> = {
     plainTest: 'Un simple événement de test',
     everything: 'Tous les événements, y compris les types ajoutés plus tard',
     chosen: 'Seulement les types que je choisis',
-    typesHelp: 'Un par ligne. Un * à la fin remplace n’importe quelle suite : order.*',
+    typesHelp:
+      'Un par ligne, ou séparés par des virgules. Un * à la fin remplace n’importe quelle suite : order.*',
     chatAdded: 'Les nouveaux événements sont désormais publiés dans votre canal.',
     added: 'Votre point de terminaison est prêt',
     toEndpoint: 'Voir le point de terminaison',
@@ -320,8 +462,12 @@ const others: Partial<Record<string, typeof en>> = {
     exampleHelp: 'Cet exemple est signé comme un vrai événement. Votre serveur pourrait donc le traiter.',
     logAnswersHelp:
       'Les envois affichent alors le début de la réponse de votre serveur, pendant 7 jours au plus. En cas d’échec ou de nouvelle tentative, la réponse est toujours conservée.',
-    noDeliveriesHelp:
-      'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
+    noDeliveriesHelp: 'Les événements apparaissent ici dès qu’ils se produisent.',
+    tryTest: 'Envoyez un test pour voir si votre serveur répond.',
+    testsNotListed: 'Les événements de test n’y figurent pas.',
+    lastTestWorked: 'Dernier test : reçu',
+    lastTestFailed: 'Dernier test : échec',
+    failingSince: (time) => `En échec depuis le ${time}.`,
     searchAndFilter: 'Chercher et filtrer',
     noneFoundHelp:
       'Saisissez l’en-tête webhook-id en entier ou la fin d’une clé. Les événements de test et les événements supprimés sont introuvables.',
@@ -346,6 +492,8 @@ const others: Partial<Record<string, typeof en>> = {
     skippedHelp: 'Cet événement a été ignoré. Il n’est envoyé que sur demande.',
     givenUp:
       'Il n’y aura plus de tentatives. Les événements suivants ne l’attendent plus, et il peut encore être renvoyé.',
+    toSkip: (count) => `Événements qui seront ignorés : ${count}.`,
+    skipsLater: 'Ceux qui arrivent avant votre confirmation le seront aussi.',
     keptTrying: 'Nous continuons d’essayer.',
     resendHelp:
       'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id. Si votre serveur écarte les identifiants qu’il connaît déjà, il les ignorera.',
@@ -353,7 +501,13 @@ const others: Partial<Record<string, typeof en>> = {
       counting: 'Comptage des événements…',
       count: (count) => `Événements à renvoyer : ${count}.`,
       capped: 'Le comptage s’est arrêté avant la fin, il y en a donc plus.',
-      delays: 'Les nouveaux événements attendent la fin du renvoi.',
+      includesEarlier:
+        'Cela inclut les événements de cette période antérieurs à l’ajout du point de terminaison.',
+      delays: {
+        stream: 'Les nouveaux événements attendent la fin du renvoi.',
+        key: 'Un nouvel événement attend les événements renvoyés de même clé. Les autres n’ont pas à attendre, mais un renvoi important les retarde aussi.',
+        none: 'Les nouveaux événements n’ont pas à attendre, mais un renvoi important les retarde.',
+      },
       waitAbout: (time) => `Durée estimée : ${time}.`,
       waitAtLeast: (time) => `Durée estimée : plus de ${time}.`,
       left: (left, total) => `Événements restants : ${left} sur ${total}.`,
@@ -361,6 +515,20 @@ const others: Partial<Record<string, typeof en>> = {
       stopHelp: 'Si vous l’arrêtez, les nouveaux événements sont tout de même envoyés.',
       stopped: 'Le renvoi est arrêté.',
     },
+    disabledGone: 'Votre serveur a répondu 410 Gone : il ne faut plus rien lui envoyer.',
+    disabledFailing: (time) => `Toutes les tentatives ont échoué pendant ${time}.`,
+    disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
+    deadCount: (count) => `Événements abandonnés : ${count}.`,
+    pausedHelp:
+      'Rien n’est envoyé. Vos événements attendent tant que nous les conservons, et partiront dans l’ordre à la reprise.',
+    resumed: 'La pause est terminée.',
+    waited: (count) => `Événements en attente : ${count}.`,
+    skipAndResume: 'Ignorer et reprendre',
+    skipWaiting: 'Ignorer les événements en attente',
+    skipWaitingHelp:
+      'Seuls les nouveaux événements sont envoyés. Ceux qui attendent une nouvelle tentative sont abandonnés.',
+    resumedWithNew: 'L’envoi reprend avec les nouveaux événements.',
+    automatic: 'Automatiquement',
     oldUrl: 'Ancienne URL',
     newUrl: 'Nouvelle URL',
     newSecretHelp:
@@ -375,6 +543,6 @@ const others: Partial<Record<string, typeof en>> = {
 }
 
 /** The longer texts for adding, watching and changing an endpoint. They are apart from the others, so that the first page doesn't load them. */
-export function useEndpointTexts(): typeof en {
+export function useEndpointTexts(): EndpointTexts {
   return others[useTexts().language] ?? en
 }

@@ -25,14 +25,17 @@ export const texts: Texts = {
   expiredKept: 'Ya no se actualiza ni se guarda nada. Aún puedes copiar lo que hay aquí.',
   continueAt: (host) => `Continuar en ${host} (pestaña nueva)`,
   notLoaded: 'No se ha cargado',
+  noLink: 'Esta pestaña no tiene tu enlace',
+  noLinkHelp:
+    'Para proteger tus datos, esta página solo funciona en la pestaña en la que la abriste. Vuelve a esa pestaña, o ábrela de nuevo desde tu aplicación.',
+  closeTab: 'Cerrar esta pestaña',
+  readOnly: 'Este enlace es de solo lectura: aquí no puedes cambiar ni enviar nada.',
   noAnswer: 'El servidor no responde',
   idle: 'Las actualizaciones están en pausa hasta que vuelvas a usar esta página.',
   noAnswerHelp: 'Esta página lo vuelve a intentar sola.',
+  outOfDate: 'Puede que lo que ves no esté actualizado.',
   failed: 'No ha funcionado.',
-  formatElsewhere:
-    'Esta página no puede crear peticiones en el formato de este endpoint. Para probarlo, genera un evento real.',
   gone: 'Este endpoint se ha eliminado.',
-  badUrl: 'Escribe una dirección pública que empiece por https://',
 
   noEndpoints: 'Aún no hay endpoints',
   noEndpointsHelp: 'Añade la dirección de tu servidor. Recibirá una petición firmada por cada evento.',
@@ -41,6 +44,7 @@ export const texts: Texts = {
     reached: 'No puedes añadir más endpoints',
     usage: (used, max) => `Endpoints en uso: ${used}. Tu límite: ${max}.`,
     deleteSome: (count) => `Para añadir uno, elimina antes ${count}.`,
+    elsewhere: (count) => `Eso incluye ${count} para otras clases de eventos, que esta página no muestra.`,
     ask: 'Si necesitas un límite mayor, contacta con nosotros.',
   },
   url: 'URL del endpoint',
@@ -49,7 +53,6 @@ export const texts: Texts = {
   events: 'Eventos',
   findType: 'Buscar un tipo',
   noTypes: 'Ningún tipo de evento coincide.',
-  chooseOne: 'Elige al menos un tipo.',
   example: 'Ejemplo',
   fields: 'Campos de los datos del evento',
   required: 'obligatorio',
@@ -94,34 +97,6 @@ export const texts: Texts = {
   },
   notPrepared: 'No pudimos preparar la petición. El problema es nuestro, no tuyo.',
 
-  credentials: {
-    auth: 'Autenticación',
-    none: 'Ninguna',
-    keep: 'Sin cambios',
-    username: 'Usuario',
-    password: 'Contraseña',
-    tokenUrl: 'URL del token',
-    clientId: 'ID de cliente',
-    clientSecret: 'Secreto de cliente',
-    scope: 'Scope',
-    audience: 'Audience',
-    inBody: 'Enviar el ID y el secreto en el cuerpo, no en una cabecera',
-    headers: 'Cabeceras secretas',
-    headersHelp: 'Una por línea. Sus valores no se vuelven a mostrar.',
-    savedHeaders: (names) => `Guardadas: ${names}. Lo que escribas las sustituye todas.`,
-    removeHeaders: 'Quitar las cabeceras guardadas',
-  },
-  typeNotOffered:
-    'Algunos de estos tipos de evento no están disponibles para ti. Quítalos y vuelve a guardar.',
-  otherTypes:
-    'Este endpoint también recibe tipos de evento que no están disponibles aquí, así que no puedes reenviar un periodo entero. Sí puedes volver a enviar cada evento.',
-  credentialsAgain:
-    'La URL apunta a otro servidor. Vuelve a escribir la autenticación y las cabeceras, o quítalas.',
-  badAuth:
-    'Revisa la autenticación. El usuario no puede contener dos puntos. Usa solo una opción: este ajuste, una contraseña en la URL o una cabecera Authorization.',
-  badHeaders:
-    'Escribe cada cabecera como nombre: valor, en ASCII. Nombres como Host y webhook-id están reservados. Content-Type solo puede ser application/json; charset=utf-8.',
-
   secret: 'Secreto de firma',
   publicKey: 'Clave pública',
 
@@ -134,9 +109,6 @@ export const texts: Texts = {
   failing: 'Fallando',
   suspended: 'Suspendido',
   suspendedHelp: 'Los envíos están suspendidos. Tus eventos esperan mientras los conservemos.',
-  disabledGone: 'Tu servidor respondió 410 Gone, es decir, que no hay que enviarle nada más.',
-  disabledFailing: (time) => `Todos los intentos fallaron durante ${time}.`,
-  disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
   disabledHelp:
     'Los eventos esperan aquí mientras los conservemos. Revisa tu servidor y vuelve a activar el endpoint.',
   slowdown: {
@@ -248,17 +220,8 @@ export const texts: Texts = {
     othersFollow: 'Los demás eventos en espera saldrán después.',
     held: 'No se envía nada hasta que se reanuden los envíos.',
   },
-  deadCount: (count) => `Eventos abandonados: ${count}.`,
-  pausedHelp:
-    'No se envía nada. Tus eventos esperan mientras los conservemos, y saldrán en orden cuando lo reanudes.',
   pause: 'Pausar',
-  resumed: 'La pausa ha terminado.',
   resume: 'Reanudar',
-  waited: (count) => `Eventos en espera: ${count}.`,
-  skipAndResume: 'Omitir y reanudar',
-  skipWaiting: 'Omitir los eventos en espera',
-  skipWaitingHelp: 'Solo se envían los eventos nuevos. Los que esperan un reintento se abandonan.',
-  resumedWithNew: 'Los eventos nuevos vuelven a enviarse.',
 
   sendTest: 'Enviar evento de prueba',
   testWorked: 'Funciona: tu servidor aceptó el evento de prueba.',

@@ -25,14 +25,17 @@ export const texts: Texts = {
   expiredKept: 'Plus rien n’est actualisé ni enregistré. Vous pouvez encore copier ce qui est affiché.',
   continueAt: (host) => `Continuer sur ${host} (nouvel onglet)`,
   notLoaded: 'Non chargé',
+  noLink: 'Cet onglet n’a pas votre lien',
+  noLinkHelp:
+    'Pour protéger vos données, cette page ne fonctionne que dans l’onglet où vous l’avez ouverte. Retournez à cet onglet, ou ouvrez-la à nouveau depuis votre application.',
+  closeTab: 'Fermer cet onglet',
+  readOnly: 'Ce lien est en lecture seule : vous ne pouvez rien modifier ni envoyer ici.',
   noAnswer: 'Le serveur ne répond pas',
   idle: 'Les mises à jour reprendront dès que vous utiliserez cette page.',
   noAnswerHelp: 'Cette page réessaie d’elle-même.',
+  outOfDate: 'Ce que vous voyez n’est peut-être plus à jour.',
   failed: 'Cela n’a pas fonctionné.',
-  formatElsewhere:
-    'Cette page ne peut pas créer de requêtes au format de ce point de terminaison. Pour le tester, déclenchez un événement réel.',
   gone: 'Ce point de terminaison a été supprimé.',
-  badUrl: 'Saisissez une adresse publique qui commence par https://',
 
   noEndpoints: 'Aucun point de terminaison',
   noEndpointsHelp: 'Ajoutez l’adresse de votre serveur. Il recevra une requête signée pour chaque événement.',
@@ -41,6 +44,8 @@ export const texts: Texts = {
     reached: 'Vous ne pouvez plus ajouter de point de terminaison',
     usage: (used, max) => `Points de terminaison utilisés : ${used}. Votre limite : ${max}.`,
     deleteSome: (count) => `Pour en ajouter un, supprimez-en d’abord ${count}.`,
+    elsewhere: (count) =>
+      `Cela en inclut ${count} pour d’autres sortes d’événements, que cette page n’affiche pas.`,
     ask: 'Pour relever la limite, contactez-nous.',
   },
   url: 'URL du point de terminaison',
@@ -49,7 +54,6 @@ export const texts: Texts = {
   events: 'Événements',
   findType: 'Chercher un type',
   noTypes: 'Aucun type ne correspond.',
-  chooseOne: 'Choisissez au moins un type.',
   example: 'Exemple',
   fields: 'Champs des données de l’événement',
   required: 'obligatoire',
@@ -94,34 +98,6 @@ export const texts: Texts = {
   },
   notPrepared: 'Nous n’avons pas pu préparer la requête. Le problème vient de chez nous, pas de chez vous.',
 
-  credentials: {
-    auth: 'Authentification',
-    none: 'Aucune',
-    keep: 'Inchangée',
-    username: 'Nom d’utilisateur',
-    password: 'Mot de passe',
-    tokenUrl: 'URL du jeton',
-    clientId: 'ID client',
-    clientSecret: 'Secret client',
-    scope: 'Scope',
-    audience: 'Audience',
-    inBody: 'Envoyer l’ID et le secret dans le corps plutôt que dans un en-tête',
-    headers: 'En-têtes secrets',
-    headersHelp: 'Un par ligne. Leurs valeurs ne seront plus affichées.',
-    savedHeaders: (names) => `Enregistrés : ${names}. Votre saisie les remplace tous.`,
-    removeHeaders: 'Retirer les en-têtes enregistrés',
-  },
-  typeNotOffered:
-    'Certains de ces types d’événement ne vous sont pas proposés. Retirez-les, puis enregistrez à nouveau.',
-  otherTypes:
-    'Ce point de terminaison reçoit aussi des types d’événement qui ne sont pas proposés ici. Vous ne pouvez donc pas renvoyer toute une période, mais seulement chaque événement.',
-  credentialsAgain:
-    'L’URL désigne un autre serveur. Saisissez à nouveau l’authentification et les en-têtes, ou retirez-les.',
-  badAuth:
-    'Vérifiez l’authentification. Le nom d’utilisateur ne peut pas contenir de deux-points. Utilisez un seul moyen : ce réglage, un mot de passe dans l’URL ou un en-tête Authorization.',
-  badHeaders:
-    'Écrivez chaque en-tête sous la forme nom: valeur, en ASCII. Les noms tels que Host et webhook-id sont réservés. Content-Type ne peut valoir que application/json; charset=utf-8.',
-
   secret: 'Secret de signature',
   publicKey: 'Clé publique',
 
@@ -134,9 +110,6 @@ export const texts: Texts = {
   failing: 'En échec',
   suspended: 'Suspendu',
   suspendedHelp: 'Les envois sont suspendus. Vos événements attendent tant que nous les conservons.',
-  disabledGone: 'Votre serveur a répondu 410 Gone : il ne faut plus rien lui envoyer.',
-  disabledFailing: (time) => `Toutes les tentatives ont échoué pendant ${time}.`,
-  disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
   disabledHelp:
     'Les événements attendent ici tant que nous les conservons. Vérifiez votre serveur, puis réactivez le point de terminaison.',
   slowdown: {
@@ -247,18 +220,8 @@ export const texts: Texts = {
     othersFollow: 'Les autres événements en attente suivront.',
     held: 'Rien n’est envoyé avant la reprise des envois.',
   },
-  deadCount: (count) => `Événements abandonnés : ${count}.`,
-  pausedHelp:
-    'Rien n’est envoyé. Vos événements attendent tant que nous les conservons, et partiront dans l’ordre à la reprise.',
   pause: 'Mettre en pause',
-  resumed: 'La pause est terminée.',
   resume: 'Reprendre',
-  waited: (count) => `Événements en attente : ${count}.`,
-  skipAndResume: 'Ignorer et reprendre',
-  skipWaiting: 'Ignorer les événements en attente',
-  skipWaitingHelp:
-    'Seuls les nouveaux événements sont envoyés. Ceux qui attendent une nouvelle tentative sont abandonnés.',
-  resumedWithNew: 'L’envoi reprend avec les nouveaux événements.',
 
   sendTest: 'Envoyer un test',
   testWorked: 'Tout fonctionne : votre serveur a accepté l’événement de test.',
