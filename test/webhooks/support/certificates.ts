@@ -15,8 +15,8 @@ export interface Certificate {
 export interface TestAuthority {
   /** The path of its certificate, for NODE_EXTRA_CA_CERTS. */
   path: string
-  /** A certificate for an IP address or a host name, signed by it. */
-  issue(address: string): Certificate
+  /** A certificate for an IP address or a host name, signed by it. With 0 days, it has expired. */
+  issue(address: string, days?: number): Certificate
   /** One that its holder signed itself. */
   selfSigned(address: string): Certificate
   remove(): void
@@ -44,13 +44,13 @@ export function createAuthority(): TestAuthority {
   openssl('req', '-x509', ...newKey, ...ca, '-subj', '/CN=Authority of a test')
   return {
     path: at('ca.pem'),
-    issue(address) {
+    issue(address, days = 2) {
       const name = `issued-${made++}`
       const [request, out] = [at(`${name}.csr`), at(`${name}.pem`)]
       writeFileSync(at(`${name}.ext`), `subjectAltName=${isIP(address) === 0 ? 'DNS' : 'IP'}:${address}\n`)
       const asked = newKey.filter((word) => word !== '-days' && word !== '2')
       openssl('req', ...asked, '-keyout', at(`${name}.key`), '-out', request, '-subj', `/CN=${address}`)
-      const signing = ['-CA', at('ca.pem'), '-CAkey', at('ca.key'), '-CAcreateserial', '-days', '2']
+      const signing = ['-CA', at('ca.pem'), '-CAkey', at('ca.key'), '-CAcreateserial', '-days', `${days}`]
       openssl('x509', '-req', '-in', request, '-out', out, ...signing, '-extfile', at(`${name}.ext`))
       return read(name)
     },
