@@ -25,7 +25,8 @@ export function pastedText(text: string): string {
 }
 
 /** The `no.` of `order no. 1042`, which keys don't have. */
-const numberSign = /(?<![^\s([])(?:n[or]|num|number|id|n[°º]|№)(?:[.:#]*\s+(?=\S*\d)|\.(?=\d))/gi
+const numberSign =
+  /(?<![^\s([])(?:n[or]|num|number|id|n[\u00b0\u00ba]|\u2116)(?:[.:#]*\s+(?=\S*\d)|\.(?=\d))/gi
 
 /**
  * The one rule by which people find events, as patterns that JavaScript and Postgres read alike. One of the text's words has to
