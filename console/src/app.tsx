@@ -4,8 +4,9 @@ import { RouterProvider } from '@tanstack/react-router'
 import { isMillraceError } from 'millrace/errors'
 import { lazy, Suspense } from 'react'
 import { client, hasCode, queries } from './api.ts'
+import { useIsDown } from './parts/connection.ts'
 import { fromServer } from './parts/from-server.ts'
-import { Loading, Problem } from './parts/states.tsx'
+import { Loading, NotResponding, Problem } from './parts/states.tsx'
 import { Toasts } from './parts/toasts.tsx'
 import { router } from './routes.tsx'
 import { GrantContext } from './shell/grant.ts'
@@ -42,6 +43,7 @@ function Entrance({ staleLink }: { staleLink: boolean }) {
     refetchInterval: ({ state }) => isMillraceError(state.error) && state.error.retryable && 5_000,
     staleTime: Infinity,
   })
+  const isDown = useIsDown()
   if (data !== undefined) {
     return (
       <GrantContext value={data}>
@@ -49,7 +51,7 @@ function Entrance({ staleLink }: { staleLink: boolean }) {
       </GrantContext>
     )
   }
-  if (error === null) return <Loading />
+  if (error === null) return isDown ? <NotResponding /> : <Loading />
   if (hasCode(error, 'UNAUTHORIZED')) return <Login staleLink={staleLink} refusal={error} />
   return <Problem error={error} retry={() => void refetch()} />
 }

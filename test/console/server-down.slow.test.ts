@@ -70,6 +70,23 @@ describe.skipIf(!hasBrowser)('a page whose server is down', { timeout }, () => {
     },
   )
 
+  it('the console says so if its very first request gets no answer, and opens once it does', async () => {
+    const page = await site.open('/streams')
+    await loaded(page)
+    await page.clock.install()
+    let answer: () => void
+    const answered = new Promise<void>((resolve) => (answer = resolve))
+    await page.route('**/v1/session', (route) => answered.then(() => route.fallback()))
+    const asked = page.waitForRequest('**/v1/session')
+    await page.reload()
+    await asked
+    await page.clock.runFor(9_000)
+    await warningIn(page).waitFor()
+    answer!()
+    await page.getByRole('heading', { name: 'Streams', exact: true }).waitFor()
+    expectClean(page)
+  })
+
   it("the portal waits for the code of a view, instead of showing the browser's error page", async () => {
     const { page, proxy } = await openThroughProxy(await portalPath())
     proxy.refuse()

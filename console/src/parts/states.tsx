@@ -66,16 +66,19 @@ export function Problem({ error, retry }: { error: unknown; retry?: () => void }
           : `Your key only shows the webhooks and API keys of the tenant ${tenant}.`}
       </Empty>
     )
-  if (code === 'SERVER_UNREACHABLE') {
-    return (
-      <Empty icon={<IconCloudOff size={20} />} title="The server is not responding" actions={again}>
-        This page keeps trying.
-      </Empty>
-    )
-  }
+  if (code === 'SERVER_UNREACHABLE') return <NotResponding actions={again} />
   return (
     <Empty icon={<IconCloudOff size={20} />} title="That did not work" actions={again}>
       {sentence(message)} <code>{code}</code>
+    </Empty>
+  )
+}
+
+/** In place of what the server hasn't sent. */
+export function NotResponding({ actions }: { actions?: ReactNode }): ReactNode {
+  return (
+    <Empty icon={<IconCloudOff size={20} />} title="The server is not responding" actions={actions}>
+      This page keeps trying.
     </Empty>
   )
 }
