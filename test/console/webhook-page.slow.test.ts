@@ -105,7 +105,7 @@ describe.skipIf(!hasBrowser)("a webhook's page says what is true", { timeout }, 
     expect(await main.getByRole('link').allInnerTexts()).toEqual(['Webhooks'])
   })
 
-  it("opens the portal on a stream with the tenant's events, or else with other tenants' webhooks", async () => {
+  it("opens the portal and the latest events on a stream with the tenant's events, or else with other tenants' webhooks", async () => {
     const { client, world } = site
     await client.stream('aardvarks').publish({ type: 'a', data: 1 })
     await client.stream('zebras').publish({ type: 'a', tenant: 'acme', data: 1 })
@@ -117,5 +117,7 @@ describe.skipIf(!hasBrowser)("a webhook's page says what is true", { timeout }, 
         .poll(() => page.getByRole('dialog').getByRole('combobox', { name: 'Stream' }).inputValue())
         .toBe(stream)
     }
+    const page = await site.open('/tenants/acme')
+    expect(await page.getByLabel('Events of').inputValue()).toBe('zebras')
   })
 })

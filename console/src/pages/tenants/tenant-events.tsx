@@ -5,15 +5,17 @@ import { useState, type ReactNode } from 'react'
 import { client } from '../../api.ts'
 import { Panel } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { useLikelyStream } from '../../parts/use-likely-stream.ts'
 import { useStreamNames } from '../../parts/use-stream-names.ts'
 import { When } from '../../parts/when.tsx'
 import css from '../overview/overview.module.css'
 
-/** A customer's latest events in one stream, at first the `usual` one. */
+/** A customer's latest events in one stream, at first the `usual` or the most likely one. */
 export function TenantEvents({ tenant, usual }: { tenant: string; usual: string | undefined }): ReactNode {
   const streams = useStreamNames()
   const [chosen, choose] = useState<string>()
-  const stream = chosen ?? usual ?? streams[0] ?? ''
+  const likely = useLikelyStream(tenant, usual === undefined ? streams : [])
+  const stream = chosen ?? usual ?? (likely === null ? streams[0] : likely) ?? ''
   const latest = useQuery({
     queryKey: ['tenant', tenant, 'events', stream],
     queryFn: ({ signal }) => client.stream(stream).search({ tenant, limit: 5, signal }),

@@ -2,12 +2,12 @@ import '@mantine/core/styles/Pill.layer.css'
 import '@mantine/core/styles/PillsInput.layer.css'
 import { Autocomplete, Button, Group, Stack, TagsInput, TextInput } from '@mantine/core'
 import IconExternalLink from '@tabler/icons-react/icons/IconExternalLink'
-import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import form from '../../parts/form.module.css'
 import { problemText } from '../../parts/states.tsx'
+import { useLikelyStream } from '../../parts/use-likely-stream.ts'
 import { useStreamNames } from '../../parts/use-stream-names.ts'
 import { useOwnTenant } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
@@ -26,31 +26,6 @@ export function OpenPortal({ tenant, stream }: { tenant: string; stream: string 
       </Dialog>
     </>
   )
-}
-
-/** So many streams are searched for the tenant's events. */
-const mostSearched = 10
-
-/** Streams with this tenant's events come first, and then those with other tenants' webhooks. Undefined: nothing speaks for any. */
-function useLikelyStream(tenant: string, streams: string[]): string | undefined {
-  const { data } = useQuery({
-    queryKey: ['portal stream', tenant, streams],
-    async queryFn({ signal }) {
-      const { webhooks } = await client.webhooks.list({ limit: 100, signal })
-      const uses = (name: string): number =>
-        webhooks.filter((webhook) => webhook.stream === name && webhook.tenant !== null).length
-      const ranked = streams.toSorted((a, b) => uses(b) - uses(a)).slice(0, mostSearched)
-      const found = await Promise.all(
-        ranked.map((name) => client.stream(name).search({ tenant, limit: 1, signal })),
-      )
-      return ranked.find((_, place) => found[place]!.events.length > 0) ?? ranked.find(uses) ?? null
-    },
-    enabled: streams.length > 1,
-    refetchInterval: false,
-    staleTime: 'static',
-    gcTime: 0,
-  })
-  return streams.length === 1 ? streams[0] : (data ?? undefined)
 }
 
 function Link({ tenant, stream: given }: { tenant: string; stream: string | undefined }) {
