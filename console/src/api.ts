@@ -54,11 +54,6 @@ export function hasCode(error: unknown, code: string): boolean {
   return isMillraceError(error) && error.code === code
 }
 
-/** What a request returns; null: its subject isn't there. */
-export function unlessMissing<Result>(request: Promise<Result>): Promise<Result | null> {
-  return request.catch((error: unknown) => (hasCode(error, 'NOT_FOUND') ? null : Promise.reject(error)))
-}
-
 /** A session that has ended shows the login in place of the page, which goes on where it was. */
 function onError(error: unknown): void {
   if (hasCode(error, 'UNAUTHORIZED')) void queries.resetQueries({ queryKey: ['session'] })

@@ -247,6 +247,10 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await button(page, 'Create new secret').click()
     await page.getByText(/^whpk_/).waitFor()
     expect(await page.getByText('whsk_').count()).toBe(0)
+    // only its button closes what is shown once
+    await page.keyboard.press('Escape')
+    await button(page, 'Done').click()
+    await dialog.waitFor({ state: 'detached' })
     expectClean(page)
   })
 

@@ -74,11 +74,6 @@ function authIn(given: FormData): Change['auth'] {
   }
 }
 
-/** Whether a saved form still shows credentials, also in its URL, and so has to start afresh. */
-export function hasCredentials(change: Change): boolean {
-  return 'auth' in change || 'secretHeaders' in change || change.url?.includes('@') === true
-}
-
 /** Reads a field with a header on each line. @throws INVALID_INPUT */
 export function headersIn(given: FormData, field: string): Record<string, string> {
   const lines = formValues(given)

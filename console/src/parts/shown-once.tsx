@@ -6,8 +6,14 @@ import { Dialog } from './dialog.tsx'
 const always = (): boolean => true
 
 /** Shows a key or a secret that the server won't show again. Only its button closes it, and the browser asks before a reload. */
-export function ShownOnce(props: { title: string; close: () => void; children: ReactNode }): ReactNode {
-  const { title, close, children } = props
+export function ShownOnce(props: {
+  title: string
+  /** Of its button. */
+  label?: string
+  close: () => void
+  children: ReactNode
+}): ReactNode {
+  const { title, label = 'Done', close, children } = props
   useBlocker({ shouldBlockFn: always })
   return (
     <Dialog opened onClose={close} closeOnEscape={false} withCloseButton={false} title={title} size="lg">
@@ -15,7 +21,7 @@ export function ShownOnce(props: { title: string; close: () => void; children: R
         {children}
         <Group justify="flex-end">
           {/* the second click of a double click was meant for the button that was here before */}
-          <Button onClick={({ detail }) => detail < 2 && close()}>Done</Button>
+          <Button onClick={({ detail }) => detail < 2 && close()}>{label}</Button>
         </Group>
       </Stack>
     </Dialog>

@@ -1,28 +1,30 @@
 import { useRef } from 'react'
 import { invalidInput } from './invalid-input.ts'
 
-interface Addition {
+interface Addition<Found, Made> {
   /** The form's field with the name. */
   field: string
   name: string
   values: object
   /** Returns what has this name. */
-  find(): Promise<object | null | undefined>
-  put(): Promise<unknown>
+  find(): Promise<Found | null | undefined>
+  put(): Promise<Made>
 }
 
 /** Adds something with a request that would also replace it. It refuses a name that is taken, unless an earlier press, whose answer was lost, has taken it. */
-export function useAddition(): (addition: Addition) => Promise<void> {
+export function useAddition(): <Found extends object, Made>(
+  addition: Addition<Found, Made>,
+) => Promise<Found | Made> {
   const unanswered = useRef<string>(null)
   return async ({ field, name, values, find, put }) => {
     const request = JSON.stringify([name, values])
     const found = await find()
-    if (!found) {
-      unanswered.current = request
-      await put()
-    } else if (unanswered.current !== request || !hasValues(found, values))
+    if (found && (unanswered.current !== request || !hasValues(found, values)))
       throw invalidInput(field, 'exists already')
+    unanswered.current = request
+    const added = found ?? (await put())
     unanswered.current = null
+    return added
   }
 }
 

@@ -1,5 +1,5 @@
 import { useState, type ReactNode } from 'react'
-import type { EventCount } from '../api.ts'
+import { hasCode, type EventCount } from '../api.ts'
 import { Confirm, type Question } from './confirm.tsx'
 import form from './form.module.css'
 import { count } from './format.ts'
@@ -7,23 +7,27 @@ import { sayProblem } from './toast.ts'
 import { useAction } from './use-action.ts'
 
 interface Deletion<Input> {
+  /** What is counted. Default `event`. */
+  unit?: 'event' | 'run'
   /** Null: there is nothing to ask. @param isConfirmed somebody has agreed to an earlier count */
   count(input: Input, isConfirmed: boolean): Promise<EventCount | null>
-  /** @param events such as `27 events` or `at least 10,000 events` */
-  ask(events: string, input: Input): Question
+  /** @param amount such as `27 events` or `at least 1,000 runs` */
+  ask(amount: string, input: Input): Question
   run(input: Input): Promise<unknown>
-  onError?: (error: Error) => void
+  /** A form shows the `refusal`, so it gets no toast. */
+  hasForm?: boolean
 }
 
 interface CountFirst<Input> {
   start(input: Input): void
   isPending: boolean
-  error: Error | null
+  /** What is wrong with the input. */
+  refusal: Error | null
   dialog: ReactNode
 }
 
 /**
- * An action that costs events. It counts them and asks, and then counts again: if there are more by then, it asks once more.
+ * An action that costs events or runs. It counts them and asks, and then counts again: if there are more by then, it asks once more.
  * It doesn't ask a third time, because the count of a busy stream always grows.
  */
 export function useCountFirst<Input = void>(deletion: Deletion<Input>): CountFirst<Input> {
@@ -38,9 +42,10 @@ export function useCountFirst<Input = void>(deletion: Deletion<Input>): CountFir
       else await deletion.run(input)
       setOpen(mustAsk)
     },
-    onError: deletion.onError ?? sayProblem,
+    onError: (error) => (deletion.hasForm && hasCode(error, 'INVALID_INPUT')) || sayProblem(error),
   })
-  const question = asked && deletion.ask(eventsText(asked.counted), asked.input)
+  const amount = asked ? amountText(asked.counted, deletion.unit) : ''
+  const question = asked && deletion.ask(amount, asked.input)
   const dialog = asked && question && (
     <Confirm
       ask={{
@@ -48,7 +53,7 @@ export function useCountFirst<Input = void>(deletion: Deletion<Input>): CountFir
         body: (
           <>
             {question.body}
-            {asked.hasGrown && <Growth counted={asked.counted} />}
+            {asked.hasGrown && <Growth amount={amount} />}
           </>
         ),
       }}
@@ -60,18 +65,19 @@ export function useCountFirst<Input = void>(deletion: Deletion<Input>): CountFir
       close={() => setOpen(false)}
     />
   )
-  return { start: (input) => mutate({ input }), isPending: isPending && !isOpen, error, dialog }
+  const refusal = hasCode(error, 'INVALID_INPUT') ? error : null
+  return { start: (input) => mutate({ input }), isPending: isPending && !isOpen, refusal, dialog }
 }
 
-function Growth({ counted }: { counted: EventCount }): ReactNode {
+function Growth({ amount }: { amount: string }): ReactNode {
   return (
     <p className={form.problem} role="alert" style={{ marginTop: 12 }}>
-      Nothing was changed yet, because the count has risen to {eventsText(counted)}. If you go on, it also
-      includes those that arrive meanwhile.
+      Nothing was changed yet, because the count has risen to {amount}. If you go on, it also includes those
+      that arrive meanwhile.
     </p>
   )
 }
 
-function eventsText({ events, capped }: EventCount): string {
-  return `${capped ? 'at least ' : ''}${count(events)} ${events === 1 ? 'event' : 'events'}`
+function amountText({ events, capped }: EventCount, unit = 'event'): string {
+  return `${capped ? 'at least ' : ''}${count(events)} ${unit}${events === 1 ? '' : 's'}`
 }

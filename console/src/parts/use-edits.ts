@@ -1,4 +1,4 @@
-import { useCallback, useRef, useState } from 'react'
+import { useCallback, useEffect, useEffectEvent, useRef, useState } from 'react'
 
 /** A form that changes something which others can change too. */
 export interface Edits<Subject, Values> {
@@ -9,16 +9,18 @@ export interface Edits<Subject, Values> {
   key: number
   /** The values that the user has changed. Send only these. */
   changesOf(given: FormData): Partial<Values>
-  /** Whether anything is not saved yet. */
-  hasChanges(): boolean
   /** Call it with what was saved. */
   restart(saved: Subject): void
 }
 
-/** @param read the values of the form's fields; it may throw for what the user has typed */
+/**
+ * @param read the values of the form's fields; it may throw for what the user has typed
+ * @param watched what the form shows of its subject. If somebody else changes that, a form without edits follows.
+ */
 export function useEdits<Subject, Values extends object>(
   subject: Subject,
   read: (given: FormData) => Values,
+  watched?: (subject: Subject) => unknown,
 ): Edits<Subject, Values> {
   const [{ shown, key }, begin] = useState({ shown: subject, key: 0 })
   const start = useRef<{ form: HTMLFormElement; fields: FormData }>(null)
@@ -32,6 +34,18 @@ export function useEdits<Subject, Values extends object>(
     focused.current = null
     if (field instanceof HTMLElement) field.focus()
   }, [])
+  function restart(saved: Subject): void {
+    const { activeElement } = document
+    focused.current = start.current?.form.contains(activeElement) ? activeElement!.getAttribute('name') : null
+    begin((earlier) => ({ shown: saved, key: earlier.key + 1 }))
+  }
+  const follow = useEffectEvent((stored: string | undefined) => {
+    const hasEdits =
+      start.current && !isSame([...new FormData(start.current.form)], [...start.current.fields])
+    if (stored !== JSON.stringify(watched?.(shown)) && !hasEdits) restart(subject)
+  })
+  const stored = JSON.stringify(watched?.(subject))
+  useEffect(() => follow(stored), [stored])
   return {
     shown,
     ref,
@@ -43,15 +57,7 @@ export function useEdits<Subject, Values extends object>(
       )
       return Object.fromEntries(changed) as Partial<Values>
     },
-    hasChanges: () =>
-      start.current !== null && !isSame([...new FormData(start.current.form)], [...start.current.fields]),
-    restart(saved) {
-      const { activeElement } = document
-      focused.current = start.current?.form.contains(activeElement)
-        ? activeElement!.getAttribute('name')
-        : null
-      begin((earlier) => ({ shown: saved, key: earlier.key + 1 }))
-    },
+    restart,
   }
 }
 

@@ -1,6 +1,7 @@
 import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import type { Webhook } from '../api.ts'
+import { eventAmount } from './amounts.ts'
 
 /** A place in a webhook's stream. */
 export type Place = { offset: number } | { time: Date }
@@ -29,8 +30,7 @@ export function useSkip(
       const place = isOpenEnded ? { offset: newest?.offset ?? 0 } : until!
       const target = { ...place, direction: 'forward' as const, skipRetries }
       const { skipped, skippedCapped } = await webhooks.seek(id, { ...target, dryRun: true }, { signal })
-      const count = skipped.toLocaleString(language)
-      const amount = skippedCapped ? `${count}+` : filter !== null && skipped > 0 ? `≤ ${count}` : count
+      const amount = eventAmount(skipped, { capped: skippedCapped, isFiltered: filter !== null }, language)
       return { target, isEmpty: skipped === 0 && !skippedCapped, amount }
     },
     enabled: until !== undefined,

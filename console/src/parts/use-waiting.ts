@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import type { Webhook } from '../api.ts'
+import { eventAmount } from './amounts.ts'
 
 /** How many events a webhook has yet to deliver: `12`, `10,000+`, or `≤ 12` if its filter may leave some out. */
 export function useWaiting(client: Client, webhook: Webhook, language = 'en'): string {
@@ -20,7 +21,6 @@ export function useWaiting(client: Client, webhook: Webhook, language = 'en'): s
   const counted = countsOn ? data : webhook
   if (counted?.id !== id) return '…'
   const { unread, retrying, blocked, lagCapped } = counted
-  const amount = unread.toLocaleString(language)
-  if (lagCapped) return `${amount}+`
-  return filter !== null && unread > retrying + blocked ? `≤ ${amount}` : amount
+  const isFiltered = filter !== null && unread > retrying + blocked
+  return eventAmount(unread, { capped: lagCapped, isFiltered }, language)
 }

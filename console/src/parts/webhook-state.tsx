@@ -1,6 +1,7 @@
 import type { Webhook } from '../api.ts'
+import { deliveryCount } from './amounts.ts'
 import { failingTone } from './failing-tone.ts'
-import { atLeast, span } from './format.ts'
+import { span } from './format.ts'
 import { isLate } from './is-late.ts'
 import { Status } from './status.tsx'
 import { Since, useNow } from './when.tsx'
@@ -34,10 +35,4 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
   if (isFlaky) return <Status tone="warn">Recent attempts failed</Status>
   if (problems?.includes('flaky')) return <Status tone="warn">{flakyWords}</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
-}
-
-/** The limit depends on the length of the list. If counting has stopped, it has done so at the highest count. */
-export function deliveryCount(webhook: Webhook, state: 'retrying' | 'dead'): string {
-  const { retrying, blocked, dead, deliveriesCapped } = webhook
-  return atLeast(webhook[state], deliveriesCapped && webhook[state] === Math.max(retrying, blocked, dead))
 }

@@ -20,6 +20,12 @@ export function useSeesAll(): boolean {
   return tenant === null && streamPrefix === null
 }
 
+/** Whether the session reaches this stream. */
+export function useReaches(stream: string): boolean {
+  const { streams, streamPrefix } = useContext(GrantContext)
+  return stream.startsWith(streamPrefix ?? '') && (streams?.includes(stream) ?? true)
+}
+
 /** Asks whether the session has all of these scopes. */
 export function useMay(): (...needed: Scope[]) => boolean {
   const { scopes } = useContext(GrantContext)

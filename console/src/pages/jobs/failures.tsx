@@ -2,7 +2,7 @@ import { Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { useState, type ReactNode } from 'react'
-import { client, type JobFailures } from '../../api.ts'
+import { client, type EventCount, type JobFailures } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { count } from '../../parts/format.ts'
 import { linkToRun } from '../../parts/link-to-run.ts'
@@ -11,9 +11,11 @@ import { Problem } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import table from '../../parts/table.module.css'
 import { say } from '../../parts/toast.ts'
+import { useCountFirst } from '../../parts/use-count-first.tsx'
 import { When } from '../../parts/when.tsx'
+import { useMay } from '../../shell/grant.ts'
 import css from './failures.module.css'
-import { runsOf, useRecount } from './run-count.ts'
+import { runsOf } from './run-count.ts'
 
 type Group = JobFailures['groups'][number]
 
@@ -80,15 +82,14 @@ export function Failures({ job }: { job: string }): ReactNode {
 function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolean }): ReactNode {
   const { state, error, runId, at } = group
   const [done, setDone] = useState<number>()
-  const recount = useRecount()
-  const runs = runsOf(group.count, isPart || recount.isGrowing)
+  const may = useMay()
   const { retry, cancel } = wording[state]
-  async function countAgain(): Promise<number> {
-    const { groups } = await client.job(job).failures()
-    return groups.find((one) => one.state === state && one.pattern === group.pattern)?.count ?? 0
+  async function countRuns(isConfirmed: boolean): Promise<EventCount> {
+    const { groups } = isConfirmed ? await client.job(job).failures() : { groups: [] }
+    const now = groups.find((one) => one.state === state && one.pattern === group.pattern) ?? group
+    return { events: now.count, capped: isPart }
   }
   const act = (call: 'retryFailures' | 'cancelFailures', past: string) => async (): Promise<void> => {
-    if (call === 'cancelFailures' && !isPart) await recount.check(group.count, countAgain)
     try {
       const changed = await client.job(job)[call](group, { onProgress: setDone })
       say(changed === 0 ? 'No run with this error is left.' : `${past} ${runsOf(changed)}.`)
@@ -96,7 +97,7 @@ function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolea
       setDone(undefined)
     }
   }
-  const question = ([verb, effect]: readonly string[]) => ({
+  const question = ([verb, effect]: readonly string[], runs: string) => ({
     title: `${verb === 'Retry now' ? `Retry ${runs} now` : `${verb} ${runs}`}?`,
     confirm: `${verb!.split(' ')[0]} ${runs}`,
     body: (
@@ -109,6 +110,12 @@ function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolea
         {done !== undefined && <p role="status">{count(done)} so far.</p>}
       </div>
     ),
+  })
+  const cancellation = useCountFirst({
+    unit: 'run',
+    count: (_, isConfirmed) => countRuns(isConfirmed),
+    ask: (runs) => ({ ...question(cancel, runs), danger: true }),
+    run: act('cancelFailures', cancel[2]),
   })
   return (
     <li>
@@ -130,13 +137,21 @@ function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolea
           size="xs"
           scopes={['manage', 'publish']}
           run={act('retryFailures', 'Retried')}
-          ask={question(retry)}
+          ask={question(retry, runsOf(group.count, isPart))}
         >
           {retry[0]}
         </Action>
-        <Action size="xs" run={act('cancelFailures', cancel[2])} ask={{ ...question(cancel), danger: true }}>
-          {cancel[0]}
-        </Action>
+        {may('manage') && (
+          <Button
+            variant="default"
+            size="xs"
+            loading={cancellation.isPending}
+            onClick={() => cancellation.start()}
+          >
+            {cancel[0]}
+          </Button>
+        )}
+        {cancellation.dialog}
       </div>
     </li>
   )

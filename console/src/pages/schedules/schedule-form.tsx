@@ -5,6 +5,8 @@ import { client, type Schedule } from '../../api.ts'
 import { fullTime, localTimeZone } from '../../parts/format.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
+import { unlessMissing } from '../../parts/unless-missing.ts'
+import { useAddition } from '../../parts/use-addition.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { Answer } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
@@ -12,7 +14,7 @@ import { useMay } from '../../shell/grant.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { Dialog } from '../../parts/dialog.tsx'
 import { useEdits } from '../../parts/use-edits.ts'
-import { addSchedule, changeSchedule, settingsIn } from './save-schedule.ts'
+import { changeSchedule, inputOf, settingsIn } from './save-schedule.ts'
 
 /** Adds a schedule (the name `+`), or changes one. Undefined: neither. */
 export function ScheduleForm({ name, close }: { name: string | undefined; close: () => void }) {
@@ -43,14 +45,24 @@ function Fields({ schedule, close }: { schedule?: Schedule; close: () => void })
   const { shown: of, ref, changesOf } = useEdits(schedule, settingsIn)
   const [by, setBy] = useState<string>(of?.everyMs == null ? 'cron' : 'every')
   const [kind, setKind] = useState<string>(of?.target.kind ?? 'queue')
+  const add = useAddition()
   const { mutate, isPending, error } = useAction({
-    mutationFn: (given: FormData) =>
-      of === undefined
-        ? addSchedule(String(given.get('name')).trim(), settingsIn(given))
-        : changeSchedule(of.name, changesOf(given), settingsIn(given)),
+    async mutationFn(given: FormData) {
+      const values = settingsIn(given)
+      if (of !== undefined) return changeSchedule(of.name, changesOf(given), values)
+      const name = String(given.get('name')).trim()
+      const find = () => unlessMissing(client.schedules.get(name))
+      return add({
+        field: 'name',
+        name,
+        values,
+        find,
+        put: () => client.schedules.put(name, inputOf(values)),
+      })
+    },
     onSuccess({ paused, nextTimes = [] }) {
       const times = nextTimes.map((time) => fullTime(new Date(time))).join('; ')
-      say(paused ? 'Saved.' : `Saved. Next times: ${times}.`)
+      say(paused || times === '' ? 'Saved.' : `Saved. Next times: ${times}.`)
       close()
     },
   })

@@ -1,10 +1,11 @@
 import { Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
-import { client, unlessMissing } from '../../api.ts'
+import { client } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
 import { say } from '../../parts/toast.ts'
+import { unlessMissing } from '../../parts/unless-missing.ts'
 import { useAddition } from '../../parts/use-addition.ts'
 import { useEdits } from '../../parts/use-edits.ts'
 import { useProblems } from '../../parts/use-problems.ts'
@@ -42,7 +43,7 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
       const settings = readSettings(given)
       const values = { ...settings, stream: settings.stream ?? name }
       const find = () => unlessMissing(client.sources.get(name))
-      return add({ field: 'source', name, values, find, put: () => put(name, settings, given) })
+      await add({ field: 'source', name, values, find, put: () => put(name, settings, given) })
     },
     onSuccess() {
       say('Saved.')

@@ -2,13 +2,13 @@ import { Button } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import IconCheck from '@tabler/icons-react/icons/IconCheck'
-import { useContext, useState, type ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import { client, hasCode } from '../../api.ts'
 import { baseUrl, isInApp } from '../../base.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import { Page } from '../../parts/page.tsx'
 import { say, sayProblem } from '../../parts/toast.ts'
-import { GrantContext, useOwnTenant, useMay } from '../../shell/grant.ts'
+import { useOwnTenant, useMay, useReaches } from '../../shell/grant.ts'
 import { Arrivals } from './arrivals.tsx'
 import { useArrivals, type Arrival } from './use-arrivals.ts'
 import css from './start.module.css'
@@ -78,9 +78,8 @@ await db.transaction(async (tx) => {
 
 /** Like `useMay`, for a key that may be limited to other streams. */
 function useMayHere(): ReturnType<typeof useMay> {
-  const { streams, streamPrefix } = useContext(GrantContext)
   const may = useMay()
-  return (streams?.includes(stream) ?? true) && stream.startsWith(streamPrefix ?? '') ? may : () => false
+  return useReaches(stream) ? may : () => false
 }
 
 function Step({ title, done, children }: { title: string; done: boolean; children: ReactNode }) {

@@ -1,12 +1,12 @@
 import { Button, NativeSelect, Stack, TextInput } from '@mantine/core'
-import { useEffect, type ReactNode } from 'react'
-import { client, hasCode, type EventCount, type StreamInfo } from '../../api.ts'
+import type { ReactNode } from 'react'
+import { client, type EventCount, type StreamInfo } from '../../api.ts'
 import type { Question } from '../../parts/confirm.tsx'
 import form from '../../parts/form.module.css'
 import { formValues } from '../../parts/form-values.ts'
 import { daysText, exactSpan } from '../../parts/format.ts'
 import { invalidInput } from '../../parts/invalid-input.ts'
-import { say, sayProblem } from '../../parts/toast.ts'
+import { say } from '../../parts/toast.ts'
 import { useCountFirst } from '../../parts/use-count-first.tsx'
 import { useEdits } from '../../parts/use-edits.ts'
 import { useProblems } from '../../parts/use-problems.ts'
@@ -20,21 +20,17 @@ const mostAgeMs = 100 * 365.25 * 86_400_000
 /** Changes how long a stream keeps its events. If that deletes some, it first says how many. */
 export function RetentionForm({ stream, retention }: { stream: string; retention: Retention }): ReactNode {
   const { mayManage } = useStreamRights(stream)
-  const { shown, ref, key, changesOf, hasChanges, restart } = useEdits(retention, readRetention)
-  useEffect(() => {
-    if (!hasChanges() && JSON.stringify(retention) !== JSON.stringify(shown)) restart(retention)
-    // oxlint-disable-next-line react/exhaustive-deps -- only when the server has another retention
-  }, [retention])
-  const { start, isPending, error, dialog } = useCountFirst({
+  const { shown, ref, key, changesOf, restart } = useEdits(retention, readRetention, (all) => all)
+  const { start, isPending, refusal, dialog } = useCountFirst({
     count: (given: FormData) => countExpiring(stream, checked(changesOf(given))),
     ask: (events, given) => question(events, retention, changesOf(given)),
     async run(given) {
       restart(await client.stream(stream).configure(changesOf(given)))
       say('Saved.')
     },
-    onError: (error) => hasCode(error, 'INVALID_INPUT') || sayProblem(error),
+    hasForm: true,
   })
-  const problems = useProblems(hasCode(error, 'INVALID_INPUT') ? error : null, ['days', 'count'])
+  const problems = useProblems(refusal, ['days', 'count'])
   const { ageMs, count, keepUnread } = shown
   return (
     <>

@@ -1,5 +1,5 @@
 import { useContext } from 'react'
-import { GrantContext } from '../../shell/grant.ts'
+import { GrantContext, useReaches } from '../../shell/grant.ts'
 
 interface StreamRights {
   mayPublish: boolean
@@ -16,8 +16,8 @@ export function isOwnStream(stream: string): boolean {
 
 /** What the session may change in a stream. */
 export function useStreamRights(stream: string): StreamRights {
-  const { scopes, streams, streamPrefix, tenant } = useContext(GrantContext)
-  const isReached = stream.startsWith(streamPrefix ?? '') && (streams?.includes(stream) ?? true)
+  const { scopes, tenant } = useContext(GrantContext)
+  const isReached = useReaches(stream)
   const mayManage = isReached && tenant === null && scopes.includes('manage')
   return {
     mayPublish: isReached && scopes.includes('publish') && !isOwnStream(stream),

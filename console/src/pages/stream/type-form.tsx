@@ -1,9 +1,10 @@
 import { Button, Checkbox, Select, Stack, Textarea, TextInput } from '@mantine/core'
 import { MillraceError } from 'millrace/errors'
-import { client, unlessMissing, type EventType } from '../../api.ts'
+import { client, type EventType } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
 import { formValues } from '../../parts/form-values.ts'
+import { unlessMissing } from '../../parts/unless-missing.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useAddition } from '../../parts/use-addition.ts'
@@ -34,11 +35,11 @@ function Fields(props: { stream: string; of: EventType | undefined; close: () =>
   const { ref, changesOf } = useEdits(of, readType)
   const add = useAddition()
   const { mutate, isPending, error } = useAction({
-    mutationFn(given: FormData) {
+    async mutationFn(given: FormData) {
       if (of !== undefined) return changeType(stream, of.type, changesOf(given))
       const [name, values] = [formValues(given).text('type'), readType(given)]
       const put = () => client.eventTypes.set(stream, name, values)
-      return add({ field: 'type', name, values, find: () => findType(stream, name), put })
+      await add({ field: 'type', name, values, find: () => findType(stream, name), put })
     },
     onSuccess() {
       say('Saved.')

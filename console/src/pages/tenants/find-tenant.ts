@@ -1,4 +1,5 @@
-import { client, unlessMissing, type Tenant } from '../../api.ts'
+import { client, type Tenant } from '../../api.ts'
+import { unlessMissing } from '../../parts/unless-missing.ts'
 
 /**
  * Returns a tenant; null: it only has events or runs, so it isn't registered. Call it before a request that would

@@ -3,16 +3,18 @@ import { Button, Checkbox, Group, Menu, Stack } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import IconChevronDown from '@tabler/icons-react/icons/IconChevronDown'
 import { useState } from 'react'
-import { client, hasCode, type Webhook } from '../../api.ts'
+import { client, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { deliveryCount } from '../../parts/amounts.ts'
 import form from '../../parts/form.module.css'
 import { fullTime } from '../../parts/format.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
+import { ShownOnce } from '../../parts/shown-once.tsx'
 import { problemText } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
+import { unlessMissing } from '../../parts/unless-missing.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { useWaiting } from '../../parts/use-waiting.ts'
-import { deliveryCount } from '../../parts/webhook-state.tsx'
 import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Replay } from './replay.tsx'
@@ -73,9 +75,7 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
       <Dialog opened={open === 'skip'} onClose={close} title="Skip waiting events">
         <SkipEvents webhook={webhook} close={close} />
       </Dialog>
-      <Dialog opened={open === 'secret'} onClose={close} title="Rotate secret">
-        <Rotation id={id} isOwn={hasOwnFormat(webhook)} />
-      </Dialog>
+      {open === 'secret' && <Rotation id={id} isOwn={hasOwnFormat(webhook)} close={close} />}
       <Dialog opened={open === 'delete'} onClose={close} title="Delete this webhook?">
         <Remove webhook={webhook} close={close} />
       </Dialog>
@@ -83,14 +83,14 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
   )
 }
 
-function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
+function Rotation({ id, isOwn, close }: { id: string; isOwn: boolean; close: () => void }) {
   const [endsOld, setEndsOld] = useState(false)
   const { mutate, isPending, data, error } = useAction({
     mutationFn: () => client.webhooks.rotateSecret(id, endsOld ? { overlapMs: 0 } : {}),
   })
   if (data !== undefined) {
     return (
-      <Stack gap="md">
+      <ShownOnce title="The secret is rotated" close={close}>
         <NewSecret made={data} isKeyKept>
           {endsOld
             ? 'The old one no longer signs.'
@@ -101,36 +101,38 @@ function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
             {data.warning}
           </p>
         )}
-      </Stack>
+      </ShownOnce>
     )
   }
   return (
-    <Stack gap="md">
-      <p>
-        This creates a new secret.{' '}
-        {isOwn ? (
-          <>
-            For 24 hours, the format gets both in <code>secrets</code>. If it signs with <code>secret</code>,
-            it switches to the new one at once.
-          </>
-        ) : (
-          'For 24 hours, requests are signed with both, so that receivers can switch.'
-        )}
-      </p>
-      <Checkbox
-        label="End the old secret now instead"
-        description="An overlap of 0, for a secret that has leaked, or whose encryption key is lost"
-        checked={endsOld}
-        disabled={isPending}
-        onChange={(event) => setEndsOld(event.currentTarget.checked)}
-      />
-      {error !== null && <p role="alert">{problemText(error)}</p>}
-      <Group justify="flex-end">
-        <Button loading={isPending} onClick={() => mutate()}>
-          Create new secret
-        </Button>
-      </Group>
-    </Stack>
+    <Dialog opened onClose={close} title="Rotate secret">
+      <Stack gap="md">
+        <p>
+          This creates a new secret.{' '}
+          {isOwn ? (
+            <>
+              For 24 hours, the format gets both in <code>secrets</code>. If it signs with <code>secret</code>
+              , it switches to the new one at once.
+            </>
+          ) : (
+            'For 24 hours, requests are signed with both, so that receivers can switch.'
+          )}
+        </p>
+        <Checkbox
+          label="End the old secret now instead"
+          description="An overlap of 0, for a secret that has leaked, or whose encryption key is lost"
+          checked={endsOld}
+          disabled={isPending}
+          onChange={(event) => setEndsOld(event.currentTarget.checked)}
+        />
+        {error !== null && <p role="alert">{problemText(error)}</p>}
+        <Group justify="flex-end">
+          <Button loading={isPending} onClick={() => mutate()}>
+            Create new secret
+          </Button>
+        </Group>
+      </Stack>
+    </Dialog>
   )
 }
 
@@ -138,11 +140,7 @@ function Remove({ webhook, close }: { webhook: Webhook; close: () => void }) {
   const waiting = useWaiting(client, webhook)
   const navigate = useNavigate()
   const { mutate, isPending, error } = useAction({
-    mutationFn: () =>
-      client.webhooks.delete(webhook.id).catch((problem: unknown) => {
-        // it is gone, by an earlier press or by somebody else
-        if (!hasCode(problem, 'NOT_FOUND')) throw problem
-      }),
+    mutationFn: () => unlessMissing(client.webhooks.delete(webhook.id)),
     onSuccess() {
       say('Deleted.')
       void navigate({ to: '/webhooks' })

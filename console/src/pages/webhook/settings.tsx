@@ -1,5 +1,4 @@
 import { Button } from '@mantine/core'
-import { useEffect, useEffectEvent } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import form from '../../parts/form.module.css'
@@ -21,7 +20,7 @@ const orders = {
 export function Settings({ webhook }: { webhook: Webhook }) {
   const mayChange = useMay()('manage', 'read')
   const { id, ordering, format, signature, publicKey } = webhook
-  const { shown, key, ref, changesOf, hasChanges, restart } = useEdits(webhook, changeOf)
+  const { shown, key, ref, changesOf, restart } = useEdits(webhook, changeOf, settingsOf)
   const { mutate, isPending, error } = useAction({
     mutationFn: async (given: FormData) => client.webhooks.update(id, changesOf(given)),
     onSuccess(next) {
@@ -29,11 +28,6 @@ export function Settings({ webhook }: { webhook: Webhook }) {
       say('Saved.')
     },
   })
-  const follow = useEffectEvent((stored: string) => {
-    if (stored !== settingsOf(shown) && !hasChanges()) restart(webhook)
-  })
-  const stored = settingsOf(webhook)
-  useEffect(() => follow(stored), [stored])
   const problems = useProblems(error, webhookFields)
   return (
     <Panel title="Settings">
@@ -78,8 +72,8 @@ export function Settings({ webhook }: { webhook: Webhook }) {
   )
 }
 
-/** Changes when somebody else changes what the form shows. A form without edits then follows. */
-function settingsOf(webhook: Webhook): string {
+/** What the form shows. */
+function settingsOf(webhook: Webhook): unknown[] {
   const names = [...webhookFields, 'secretHeaderNames', 'logAnswers', 'allTenants']
-  return JSON.stringify(names.map((name) => webhook[name as keyof Webhook]))
+  return names.map((name) => webhook[name as keyof Webhook])
 }

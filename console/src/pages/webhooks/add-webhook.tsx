@@ -1,9 +1,10 @@
-import { Button, Checkbox, Group, Select, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, Select, Stack, TextInput } from '@mantine/core'
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import form from '../../parts/form.module.css'
 import { NewSecret } from '../../parts/new-secret.tsx'
+import { ShownOnce } from '../../parts/shown-once.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
@@ -40,22 +41,17 @@ export function AddWebhook(props: {
   const leave = (): void => {
     reset()
     if (data === undefined) close()
-    else void navigate({ to: '/webhooks/$id', params: { id: data.id } })
+    else void navigate({ to: '/webhooks/$id', params: { id: data.id }, ignoreBlocker: true })
   }
   if (data !== undefined) {
     return (
-      <Dialog opened={opened} onClose={leave} title="The webhook is ready" size="lg">
-        <Stack gap="md">
-          {isChat(data) ? (
-            <p>Its URL is a secret, and is not shown again.</p>
-          ) : (
-            <NewSecret made={data} isKeyKept />
-          )}
-          <Group justify="flex-end">
-            <Button onClick={leave}>Go to the webhook</Button>
-          </Group>
-        </Stack>
-      </Dialog>
+      <ShownOnce title="The webhook is ready" label="Go to the webhook" close={leave}>
+        {isChat(data) ? (
+          <p>Its URL is a secret, and is not shown again.</p>
+        ) : (
+          <NewSecret made={data} isKeyKept />
+        )}
+      </ShownOnce>
     )
   }
   return (

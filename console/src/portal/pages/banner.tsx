@@ -1,4 +1,5 @@
 import type { ReactNode } from 'react'
+import { deliveryCount } from '../../parts/amounts.ts'
 import { explainStatus } from '../../parts/causes.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { isHeldUp, useFailure } from '../../parts/recovery.ts'
@@ -11,7 +12,6 @@ import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { exactTime, Time } from '../parts/time.tsx'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
-import { deadAmount } from './dead-amount.ts'
 import { disabledText } from './disabled-text.ts'
 import { describeActor } from './history.tsx'
 import { SendButtons } from './send-buttons.tsx'
@@ -52,7 +52,7 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
   if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
   if (state === 'paused') return <Pause id={id} action={action} />
   const cause = failure && (isChat(endpoint) ? t.chat : t.causes[failure.cause])
-  const givenUp = dead > 0 && words.deadCount(deadAmount(endpoint, t.language))
+  const givenUp = dead > 0 && words.deadCount(deliveryCount(endpoint, 'dead', t.language))
   const isDisabled = state === 'disabled'
   const title = isDisabled ? disabledText(t, words, stateReason) : cause?.title
   if (title === undefined) return givenUp && <Notice tone="warn" title={givenUp} action={action} />

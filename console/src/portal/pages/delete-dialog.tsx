@@ -1,5 +1,6 @@
-import { isMillraceError } from 'millrace/errors'
 import type { ReactNode } from 'react'
+import { deliveryCount } from '../../parts/amounts.ts'
+import { unlessMissing } from '../../parts/unless-missing.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { useWaiting } from '../../parts/use-waiting.ts'
 import { useAccess, type Endpoint } from '../api.ts'
@@ -7,7 +8,6 @@ import { Dialog } from '../parts/dialog.tsx'
 import { goTo } from '../route.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
-import { deadAmount } from './dead-amount.ts'
 
 /** Deletes an endpoint, and first says how many events it then never gets. */
 export function DeleteDialog({ endpoint, onClose }: { endpoint: Endpoint; onClose: () => void }): ReactNode {
@@ -16,11 +16,7 @@ export function DeleteDialog({ endpoint, onClose }: { endpoint: Endpoint; onClos
   const { client } = useAccess()
   const waiting = useWaiting(client, endpoint, t.language)
   const remove = useAction({
-    mutationFn: () =>
-      client.webhooks.delete(endpoint.id).catch((error: unknown) => {
-        // an earlier press or somebody else has deleted it
-        if (!isMillraceError(error) || error.code !== 'NOT_FOUND') throw error
-      }),
+    mutationFn: () => unlessMissing(client.webhooks.delete(endpoint.id)),
     onSuccess: () => goTo(),
   })
   return (
@@ -35,7 +31,8 @@ export function DeleteDialog({ endpoint, onClose }: { endpoint: Endpoint; onClos
       <p>{words.deleteHelp}</p>
       <p>
         <b>
-          {words.waited(waiting)} {endpoint.dead > 0 && words.deadCount(deadAmount(endpoint, t.language))}
+          {words.waited(waiting)}{' '}
+          {endpoint.dead > 0 && words.deadCount(deliveryCount(endpoint, 'dead', t.language))}
         </b>
       </p>
     </Dialog>

@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import { useState, type ReactNode } from 'react'
+import { eventAmount } from '../../parts/amounts.ts'
 import { localSpan } from '../../parts/local-span.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
@@ -83,14 +84,13 @@ function Cost({ endpoint, since, cost }: { endpoint: Endpoint; since: Date; cost
 }
 
 function estimate({ webhooks }: Client, id: string, time: Date, signal?: AbortSignal) {
-  return webhooks.seek(id, { time, skipRetries: false, dryRun: true }, { signal })
+  return webhooks.seek(id, { time, direction: 'back', skipRetries: false, dryRun: true }, { signal })
 }
 
 /** Counts again, because the dialog may have been open for long. */
 async function resend(client: Client, id: string, time: Date): Promise<Estimate> {
   const cost = await estimate(client, id, time)
-  // otherwise the seek could go forward, and skip events that still wait
-  if (!isEmpty(cost)) await client.webhooks.seek(id, { time, skipRetries: false })
+  if (!isEmpty(cost)) await client.webhooks.seek(id, { time, direction: 'back', skipRetries: false })
   return cost
 }
 
@@ -98,9 +98,6 @@ function isEmpty({ count, capped }: Estimate): boolean {
   return count === 0 && !capped
 }
 
-/** `12`, `10,000+`, or `≤ 12` if the endpoint's filter may leave some out. */
 function amountOf({ language }: Texts, { filter }: Endpoint, { count, capped }: Estimate): string {
-  const amount = count.toLocaleString(language)
-  if (capped) return `${amount}+`
-  return filter !== null && count > 0 ? `≤ ${amount}` : amount
+  return eventAmount(count, { capped, isFiltered: filter !== null }, language)
 }

@@ -121,7 +121,7 @@ function groupAction(plot: Plot, label: string, done: string): PageAction {
           await send()
           return async () => {
             expect(await groups()).toMatchObject([{ count: 2 }])
-            await button(page, `${label} 2+ runs`).click()
+            await button(page, `${label} 2 runs`).click()
             await expect.poll(groups, patiently).toEqual([])
           }
         },
@@ -170,7 +170,7 @@ export const actions: PageAction[] = [
           const uncounted = await send()
           return async () => {
             expect(await stateOf(uncounted)).toBe('waiting')
-            await button(page, 'End 2+ runs').click()
+            await button(page, 'End 2 runs').click()
             await page.getByText('2 runs are cancelled.').waitFor()
           }
         },

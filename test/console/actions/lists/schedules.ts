@@ -48,7 +48,7 @@ export const actions: PageAction[] = [
         page,
         press: button(page, 'Save'),
         done: page.getByText(/^Saved/),
-        refused: page.getByText('Is taken by another schedule'),
+        refused: page.getByText('Exists already'),
         times: async () => Number((await stored())?.cron === '0 4 1 1 *'),
         othersChange,
       }
