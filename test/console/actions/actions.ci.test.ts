@@ -11,16 +11,32 @@ const actions = Object.values(
 ).flat()
 
 const all = actions.flatMap((action) => trialsOf(action).map((trial) => ({ action, trial })))
-const sample = all.filter((_, at) => at % 23 === 0)
+
+/** Each kind of trial in the console, and every second kind in the portal too, spread over their actions. */
+const sample = Object.keys(trials).flatMap((kind, at, kinds) =>
+  (at % 2 === 0 ? [false] : [false, true]).map((isPortal) => {
+    const fitting = all.filter(
+      ({ action, trial }) => trial === kind && action.file.startsWith('portal/') === isPortal,
+    )
+    return fitting[Math.floor((at / kinds.length) * fitting.length)]!
+  }),
+)
 
 it('has an entry for each action of both pages', () => {
   const source = new URL('../../../console/src/', import.meta.url)
-  const shared = new Set(['parts/use-action.ts', 'parts/action.tsx', 'parts/bulk.tsx'])
+  const shared = new Set([
+    'parts/use-action.ts',
+    'parts/action.tsx',
+    'parts/bulk.tsx',
+    'parts/use-count-first.tsx',
+  ])
   const missing = readdirSync(source, { recursive: true, encoding: 'utf8' })
     .filter((file) => /\.tsx?$/.test(file) && !shared.has(file))
     .filter((file) => {
       const found =
-        readFileSync(new URL(file, source), 'utf8').match(/useAction[(<]|<Action\s|<Bulk\s/g) ?? []
+        readFileSync(new URL(file, source), 'utf8').match(
+          /use(?:Action|CountFirst)[(<]|<Action\s|<Bulk\s/g,
+        ) ?? []
       return actions.filter((action) => action.file === file).length < found.length
     })
   expect(missing).toEqual([])

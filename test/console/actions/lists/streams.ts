@@ -100,7 +100,7 @@ export const actions: PageAction[] = [
   },
   {
     name: 'streams: set a retention that deletes nothing',
-    file: 'parts/use-count-first.tsx',
+    file: 'pages/stream/retention-form.tsx',
     nobodyCan: staysThere,
     async arrange(site, id) {
       const arranged = await typeRetention(site, id, 100)
@@ -109,7 +109,7 @@ export const actions: PageAction[] = [
   },
   {
     name: 'streams: set a retention that deletes events',
-    file: 'parts/use-count-first.tsx',
+    file: 'pages/stream/retention-form.tsx',
     nobodyCan: staysThere,
     async arrange(site, id) {
       const arranged = await typeRetention(site, id, 2)
@@ -219,7 +219,7 @@ export const actions: PageAction[] = [
   },
   {
     name: 'streams: delete a consumer',
-    file: 'parts/use-count-first.tsx',
+    file: 'parts/delete-consumer.tsx',
     async arrange(site, id) {
       const offsets = await fill(site, id)
       const stream = site.client.stream(id)

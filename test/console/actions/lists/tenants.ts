@@ -132,7 +132,7 @@ export const actions: PageAction[] = [
   },
   {
     name: 'tenants: erase a tenant',
-    file: 'parts/use-count-first.tsx',
+    file: 'pages/tenants/tenant-actions.tsx',
     async arrange(site, id) {
       const { page, othersDelete } = await openTenant(site, id)
       const stream = site.client.stream(id)

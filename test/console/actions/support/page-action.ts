@@ -4,7 +4,7 @@ import type { TestConsole } from '../../support/console.ts'
 /** Something that a page changes at the server. Each has an entry in `../lists`. */
 export interface PageAction {
   name: string
-  /** Below `console/src`: the file with its `useAction` or `<Action`, or the one that gives it to `<Bulk`. */
+  /** Below `console/src`: the file with its `useAction`, `useCountFirst` or `<Action`, or the one that gives it to `<Bulk`. */
   file: string
   /** Why it has no `othersChange` or `othersDelete`. */
   nobodyCan?: { change?: string; delete?: string }
