@@ -32,8 +32,10 @@ export function useProblems(error: unknown, fields: readonly string[]) {
   }
 }
 
-/** `innerText` leaves out what is hidden or folded away. */
+/** A field may also say it in words of its own. `innerText` leaves out what is hidden or folded away. */
 function isInForm(text: string): boolean {
+  const invalid = [...document.querySelectorAll('form [aria-invalid=true]')]
+  if (invalid.some((field) => field.checkVisibility())) return true
   const bare = (words: string): string => words.replace(/\s/g, '')
   return [...document.forms].some((form) => bare(form.innerText).includes(bare(text)))
 }
