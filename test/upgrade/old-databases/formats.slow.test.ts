@@ -31,8 +31,15 @@ import { drainOnce } from '../../postgres/environment/support/original.ts'
 import { extent } from '../../support/extent.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { apiAt, serverEnv, type Api } from './support/api.ts'
-import { createPlace, describeSchema, expectLikeNew, select, type Login } from './support/database.ts'
-import { grantAsIn, restore, runScript } from './support/fixture.ts'
+import {
+  createPlace,
+  createPlaceOf,
+  describeSchema,
+  expectLikeNew,
+  select,
+  type Login,
+} from './support/database.ts'
+import { grantAsIn, restore, restoreRows, runScript } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
 import { formats } from './support/releases.ts'
 import { keyIds } from '../../support/encryption.ts'
@@ -71,8 +78,8 @@ const sleeping = `from pg_stat_activity where datname = current_database() and w
 const databaseIn = (url: string): string => new URL(url).pathname.slice(1)
 
 it('a restricted role of format 6 goes on cleaning up', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 6)
+  const { db, addRole } = await createPlaceOf(6)
+  await restoreRows(db, 6)
   const limited = await addRole('limited')
   await grantAsIn(db, 6, limited.name)
   await runScript(db, `revoke insert on millrace.api_keys from ${limited.name}`)
@@ -119,8 +126,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
   })
 
   it('is unchanged if the migration is killed before its end, and migrates afterwards', async () => {
-    const { db } = await createPlace()
-    await restore(db, format)
+    const { db } = await createPlaceOf(format)
+    await restoreRows(db, format)
     // recording a migration comes after all of its work
     await runScript(
       db,
@@ -141,8 +148,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
   })
 
   it('stays usable while the migration waits for an open transaction', async () => {
-    const { db } = await createPlace()
-    await restore(db, format)
+    const { db } = await createPlaceOf(format)
+    await restoreRows(db, format)
     const open = await openSession(db, 'begin; select from millrace.installation')
     const said: string[] = []
     const migrated = migrate(db, { files: upgrade, onWait: (text) => said.push(text) })
@@ -154,8 +161,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
   })
 
   it('extends the grants of the roles that run or publish, and gives others only what their work now needs', async () => {
-    const { db, addRole } = await createPlace()
-    await restore(db, format)
+    const { db, addRole } = await createPlaceOf(format)
+    await restoreRows(db, format)
     const [app, limited, web] = [await addRole('app'), await addRole('limited'), await addRole('web')]
     for (const { name } of [app, limited]) await grantAsIn(db, format, name)
     await runScript(
@@ -241,8 +248,8 @@ it.for([
 ])(
   'lets a role with %s publish in its transactions and with a key, where new functions are closed to PUBLIC',
   async ([, script]) => {
-    const { db, addRole } = await createPlace()
-    await restore(db, 5)
+    const { db, addRole } = await createPlaceOf(5)
+    await restoreRows(db, 5)
     const web = await addRole('web')
     await runScript(
       db,
@@ -286,8 +293,8 @@ it('grants a new routine to the roles that use Millrace, unless it runs as its o
 })
 
 it('W1: lets a role with only some columns of the webhooks go on listing attempts', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 10)
+  const { db, addRole } = await createPlaceOf(10)
+  await restoreRows(db, 10)
   const support = await addRole('support')
   await runScript(
     db,
@@ -301,8 +308,8 @@ it('W1: lets a role with only some columns of the webhooks go on listing attempt
 })
 
 it('lets a role with grants on columns of the webhooks go on seeking, changing a URL and reading the history', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 11)
+  const { db, addRole } = await createPlaceOf(11)
+  await restoreRows(db, 11)
   const { name, db: limited } = await addRole('limited')
   await grantAsIn(db, 11, name)
   const [columns] = await select(
@@ -328,8 +335,8 @@ it('lets a role with grants on columns of the webhooks go on seeking, changing a
 })
 
 it('lets a role that may set few columns of the webhooks go on redriving and seeking', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 12)
+  const { db, addRole } = await createPlaceOf(12)
+  await restoreRows(db, 12)
   const [redriver, seeker] = [await addRole('redriver'), await addRole('seeker')]
   const both = `${redriver.name}, ${seeker.name}`
   await runScript(
@@ -350,8 +357,8 @@ it('lets a role that may set few columns of the webhooks go on redriving and see
 })
 
 it('lets roles that may only delete dedupe keys and paces go on cancelling and sweeping', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 12)
+  const { db, addRole } = await createPlaceOf(12)
+  await restoreRows(db, 12)
   const [app, sweeper] = [await addRole('app'), await addRole('sweeper')]
   for (const { name } of [app, sweeper]) await grantAsIn(db, 12, name)
   await runScript(
@@ -367,8 +374,8 @@ it('lets roles that may only delete dedupe keys and paces go on cancelling and s
 it('gives a role with hand-picked grants what the functions of the last release did without', async () => {
   const receiver = await startReceiver()
   onTestFinished(receiver.close)
-  const { db, addRole } = await createPlace()
-  await restore(db, 12, receiver.url)
+  const { db, addRole } = await createPlaceOf(12)
+  await restoreRows(db, 12, receiver.url)
   const app = await addRole('app')
   await grantAsIn(db, 12, app.name)
   await runScript(
@@ -409,8 +416,8 @@ it("refuses the work of a role that gets an earlier release's grants after the m
 it("a drain that is deployed before `migrate` asks for it, and takes nothing from the last release's workers", async () => {
   const receiver = await startReceiver()
   onTestFinished(receiver.close)
-  const { db } = await createPlace()
-  await restore(db, 12, receiver.url)
+  const { db } = await createPlaceOf(12)
+  await restoreRows(db, 12, receiver.url)
   const leases = () => select(db, 'select lease_version from millrace.webhooks order by id')
   const before = await leases()
   await expect(drainOnce(db)).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
@@ -419,15 +426,15 @@ it("a drain that is deployed before `migrate` asks for it, and takes nothing fro
 
 // Such a drain checks no migrations. With `find_work`, it would send events again and again, because it can't save their outcomes.
 it('W2: a drain from before the last release finds no function to claim with', async () => {
-  const { db } = await createPlace()
-  await restore(db, 11)
+  const { db } = await createPlaceOf(11)
+  await restoreRows(db, 11)
   await migrate(db, { files })
   await expect(select(db, `select millrace.find_work('{}')`)).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
 })
 
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 10)
+  const { db, addRole } = await createPlaceOf(10)
+  await restoreRows(db, 10)
   const [shop, sender] = [await addRole('shop'), await addRole('sender')]
   await runScript(
     db,
@@ -443,8 +450,8 @@ it('grants publish_on_commit to the roles that could call publish_event, and to 
 })
 
 it('lets roles with hand-picked grants go on migrating, adopting and failing runs', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 7)
+  const { db, addRole } = await createPlaceOf(7)
+  await restoreRows(db, 7)
   const admin = await addRole('admin')
   await runScript(
     db,
@@ -462,8 +469,8 @@ it('lets roles with hand-picked grants go on migrating, adopting and failing run
 })
 
 it('lets a role with hand-picked grants go on finding work, where new functions are closed to PUBLIC', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 7)
+  const { db, addRole } = await createPlaceOf(7)
+  await restoreRows(db, 7)
   const limited = await addRole('limited')
   await grantAsIn(db, 7, limited.name)
   await runScript(
@@ -486,8 +493,8 @@ it('lets a role with hand-picked grants go on finding work, where new functions 
 it('lets roles of format 8 with hand-picked grants go on delivering and monitoring, where all functions are closed to PUBLIC', async () => {
   const receiver = await startReceiver()
   onTestFinished(receiver.close)
-  const { db, addRole } = await createPlace()
-  await restore(db, 8, receiver.url)
+  const { db, addRole } = await createPlaceOf(8)
+  await restoreRows(db, 8, receiver.url)
   const [forwarder, drainer, viewer] = [
     await addRole('forwarder'),
     await addRole('drainer'),
@@ -531,8 +538,8 @@ it('lets roles of format 8 with hand-picked grants go on delivering and monitori
 
 describe('a database in format 1', () => {
   it('is explained by the commands, and changed by none but `migrate`', async () => {
-    const { db, url, addRole } = await createPlace()
-    await restore(db, 1)
+    const { db, url, addRole } = await createPlaceOf(1)
+    await restoreRows(db, 1)
     const reader = await addRole('reader')
     await runScript(db, `grant select on "millrace".events to ${reader.name}`)
     const before = await describeSchema(db)
@@ -558,8 +565,8 @@ describe('a database in format 1', () => {
   it('W7: sends nothing as a copy, after the command that `migrate` names', async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
-    const { db, url } = await createPlace()
-    await restore(db, 1, receiver.url)
+    const { db, url } = await createPlaceOf(1)
+    await restoreRows(db, 1, receiver.url)
     const options = { env: { DATABASE_URL: url } }
     const { out } = await run(['migrate'], options)
     const advised = /If this is a copy, run `millrace (.*?)`/.exec(out)![1]!
@@ -570,8 +577,8 @@ describe('a database in format 1', () => {
   })
 
   it('has webhooks without headers, which can be listed and given a credential', async () => {
-    const { db } = await createPlace()
-    const { id } = (await restore(db, 1)).webhooks.healthy!
+    const { db } = await createPlaceOf(1)
+    const { id } = (await restoreRows(db, 1)).webhooks.healthy!
     await migrate(db, { files })
     const { webhooks } = createMillrace({ db })
     expect((await webhooks.list()).webhooks).toContainEqual(expect.objectContaining({ id, headers: {} }))
@@ -597,8 +604,8 @@ describe('a database in format 1', () => {
   })
 
   it('stays in format 1 if any later migration fails', async () => {
-    const { db } = await createPlace()
-    await restore(db, 1)
+    const { db } = await createPlaceOf(1)
+    await restoreRows(db, 1)
     const before = await describeSchema(db)
     await expect(migrate(db, { files: withLater('select 1/0') })).rejects.toThrow(
       /from format 1: .*division by zero/,
@@ -607,8 +614,8 @@ describe('a database in format 1', () => {
   })
 
   it('is refused to a role that does not own it, and if one of its migrations is missing', async () => {
-    const { db, addRole } = await createPlace()
-    await restore(db, 1)
+    const { db, addRole } = await createPlaceOf(1)
+    await restoreRows(db, 1)
     const app = await addRole('app')
     await grantAsIn(db, 1, app.name)
     await expect(migrate(app.db, { files })).rejects.toThrow('the role that owns the tables')

@@ -2,8 +2,8 @@ import { expect, it, onTestFinished } from 'vitest'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { oldestProcess } from '../../../src/postgres/db/migrate/older-processes.ts'
-import { createPlace } from './support/database.ts'
-import { restore } from './support/fixture.ts'
+import { createPlaceOf } from './support/database.ts'
+import { restoreRows } from './support/fixture.ts'
 
 const files = await readMigrationFiles()
 
@@ -12,8 +12,8 @@ it('`migrate` and the last migration agree on the oldest process', () => {
 })
 
 it('`migrate` refuses while a process that is too old shows signs of life', async () => {
-  const { db } = await createPlace()
-  await restore(db, 8)
+  const { db } = await createPlaceOf(8)
+  await restoreRows(db, 8)
   const session = await db.connectDirect()
   onTestFinished(() => session.close())
   await session.execute(

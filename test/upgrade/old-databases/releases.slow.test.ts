@@ -15,9 +15,9 @@ import { extent } from '../../support/extent.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
-import { createPlace, describeSchema, select } from './support/database.ts'
+import { createPlace, createPlaceOf, describeSchema, select } from './support/database.ts'
 import { fill, hourMs, type Claimed } from './support/fill.ts'
-import { grantAsIn, passTime, restore } from './support/fixture.ts'
+import { grantAsIn, passTime, restoreRows } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
 import { declarePools } from './support/pools.ts'
 import {
@@ -56,36 +56,40 @@ const start: typeof startServer = async (...args) => {
   return server
 }
 
-describe.each(tried)('the data folder of a `millrace dev` in format %i', { timeout }, (format) => {
-  it.each(extent(['postgres'], ['postgres', 'pglite']))(
-    'goes on in this version, with %s (W2)',
-    async (embedded) => {
-      const folder = mkdtempSync(join(tmpdir(), 'millrace-format-'))
-      // so that the cluster is inside it, also when root runs this
-      chmodSync(folder, 0o755)
-      onTestFinished(() => rmSync(folder, { recursive: true }))
-      const receiver = await startReceiver()
-      onTestFinished(receiver.close)
-      // without a key, `dev` keeps its own in the folder
-      const env = {
-        MILLRACE_DATA_DIR: folder,
-        MILLRACE_EMBEDDED: embedded,
-        MILLRACE_ENCRYPTION_KEY: '',
-      }
-      const old = await start(releases[format], 'dev', env)
-      const filled = await fill(old.api, receiver, format)
-      await old.kill()
-      const { db, close } = await openDatabase(readSettings(env), {
-        log: silentLog,
-        applicationName: 'formats',
-      })
-      await passTime(db, 2 * hourMs).finally(close)
-      receiver.requests.length = 0
-      receiver.answer({})
-      await expectToGoOn((await start(present, 'dev', env)).api, receiver, filled)
-    },
-  )
-})
+describe.each(extent([lastFormat], formats))(
+  'the data folder of a `millrace dev` in format %i',
+  { timeout },
+  (format) => {
+    it.each(extent(['postgres'], ['postgres', 'pglite']))(
+      'goes on in this version, with %s (W2)',
+      async (embedded) => {
+        const folder = mkdtempSync(join(tmpdir(), 'millrace-format-'))
+        // so that the cluster is inside it, also when root runs this
+        chmodSync(folder, 0o755)
+        onTestFinished(() => rmSync(folder, { recursive: true }))
+        const receiver = await startReceiver()
+        onTestFinished(receiver.close)
+        // without a key, `dev` keeps its own in the folder
+        const env = {
+          MILLRACE_DATA_DIR: folder,
+          MILLRACE_EMBEDDED: embedded,
+          MILLRACE_ENCRYPTION_KEY: '',
+        }
+        const old = await start(releases[format], 'dev', env)
+        const filled = await fill(old.api, receiver, format)
+        await old.kill()
+        const { db, close } = await openDatabase(readSettings(env), {
+          log: silentLog,
+          applicationName: 'formats',
+        })
+        await passTime(db, 2 * hourMs).finally(close)
+        receiver.requests.length = 0
+        receiver.answer({})
+        await expectToGoOn((await start(present, 'dev', env)).api, receiver, filled)
+      },
+    )
+  },
+)
 
 /** Publishes an event and sends a message through one server, and works the message through another. */
 async function work(from: Api, to: Api, data: string): Promise<void> {
@@ -103,8 +107,8 @@ const deadlocks = 'select deadlocks::integer from pg_stat_database where datname
 
 describe('a busy app of format 1', { timeout }, () => {
   it('D2: loses no transaction to the locks of the conversion, which still finishes', async () => {
-    const { db, url } = await createPlace()
-    await restore(db, 1)
+    const { db, url } = await createPlaceOf(1)
+    await restoreRows(db, 1)
     const traffic = await startTraffic(releases[1], { DATABASE_URL: url })
     onTestFinished(traffic.kill)
     await runCommand(present, ['migrate'], { DATABASE_URL: url })
@@ -119,9 +123,9 @@ describe('a process of the last release, with the grants it had', { timeout }, (
   it("starts on this version's schema, and does every kind of work there", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
-    const { db, url, addRole } = await createPlace()
+    const { db, url, addRole } = await createPlaceOf(lastFormat)
     const app = await addRole('app')
-    const filled = await restore(db, lastFormat, receiver.url)
+    const filled = await restoreRows(db, lastFormat, receiver.url)
     await grantAsIn(db, lastFormat, app.name)
     await migrate(db, { files })
     await runCommand(releases[lastFormat], ['migrate'], { DATABASE_URL: url })
@@ -177,9 +181,9 @@ describe('a process of the last release, with the grants it had', { timeout }, (
 it("the last release delivers with this version's grants", { timeout }, async () => {
   const receiver = await startReceiver()
   onTestFinished(receiver.close)
-  const { db, addRole } = await createPlace()
+  const { db, addRole } = await createPlaceOf(lastFormat)
   const app = await addRole('app')
-  const filled = await restore(db, lastFormat, receiver.url)
+  const filled = await restoreRows(db, lastFormat, receiver.url)
   await migrate(db, { files, grantTo: app.name })
   // what its drains call, for a tenant's webhook
   const pages = `select millrace.first_pages_2(array_agg(id), 10, 1000, '{}') from millrace.webhooks`
@@ -192,9 +196,9 @@ describe('an app of the last release, with the grants it had', { timeout }, () =
   it("continues its runs on this version's schema", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
-    const { db, addRole } = await createPlace()
+    const { db, addRole } = await createPlaceOf(lastFormat)
     const app = await addRole('app')
-    await restore(db, lastFormat, receiver.url)
+    await restoreRows(db, lastFormat, receiver.url)
     await grantAsIn(db, lastFormat, app.name)
     await migrate(db, { files })
     const shop = await startShopOf(releases[lastFormat], 'after', { DATABASE_URL: app.url })

@@ -9,7 +9,7 @@ import { compiled } from '../../support/compiled.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
-import { createPlace, describeSchema, expectLikeNew, select, type Place } from './support/database.ts'
+import { createPlaceOf, describeSchema, expectLikeNew, select, type Place } from './support/database.ts'
 import { sentOf } from './support/fill.ts'
 import { checkOut, runCommand, startServer, type Release, type Server } from './support/releases.ts'
 
@@ -30,7 +30,7 @@ interface Installation {
 }
 
 async function install(): Promise<Installation> {
-  const [home, eu] = [await createPlace(), await createPlace()]
+  const [home, eu] = [await createPlaceOf(12), await createPlaceOf(12)]
   const env = { MILLRACE_DATABASES: `home=${home.url},eu=${eu.url}` }
   const command = (text: string): Promise<string> => runCommand(old, text.split(' '), env)
   await command('migrate')

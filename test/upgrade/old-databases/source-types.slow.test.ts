@@ -6,8 +6,8 @@ import type { Db } from '../../../src/postgres/db/port.ts'
 import { run } from '../../cli/support/run.ts'
 import { createSender } from '../../webhooks/inbound/support/senders.ts'
 import { serverEnv } from './support/api.ts'
-import { createPlace, select } from './support/database.ts'
-import { restore, runScript } from './support/fixture.ts'
+import { createPlace, createPlaceOf, select } from './support/database.ts'
+import { restoreRows, runScript } from './support/fixture.ts'
 import { checkOut, runCommand, startServer, type Release, type Server } from './support/releases.ts'
 
 const timeout = 400_000
@@ -78,8 +78,8 @@ it(
 )
 
 it('a source from before types had versions gets there through 0.9.0', { timeout }, async () => {
-  const { db, url } = await createPlace()
-  await restore(db, 3)
+  const { db, url } = await createPlaceOf(3)
+  await restoreRows(db, 3)
   await runScript(db, `update "millrace".sources set provider = 'twilio'`)
   expect(await refusalOf(db)).toContain(
     'code, stored. Nothing was changed. (1) Migrate and deploy with Millrace 0.9.0',

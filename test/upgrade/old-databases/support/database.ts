@@ -4,9 +4,10 @@ import { createNodePostgresDb } from '../../../../src/postgres/db/drivers/node-p
 import { migrate, type MigrateOptions } from '../../../../src/postgres/db/migrate/migrate.ts'
 import type { Db } from '../../../../src/postgres/db/port.ts'
 import { quotedName } from '../../../../src/postgres/db/sql-text.ts'
-import { createTestDatabase } from '../../../support/database.ts'
+import { createTestDatabase, type TestDatabase } from '../../../support/database.ts'
 import { nextDrops } from '../../../support/left-overs.ts'
-import { runScript } from './fixture.ts'
+import { createTables, runScript } from './fixture.ts'
+import type { Format } from './releases.ts'
 
 /** A role's way into the database. */
 export interface Login {
@@ -15,14 +16,27 @@ export interface Login {
   db: Db
 }
 
-/** An empty database that lasts as long as the test. */
+/** A database that lasts as long as the test. */
 export interface Place extends Omit<Login, 'name'> {
   /** Creates a role without privileges, whose name begins like this. */
   addRole(prefix: string): Promise<Login>
 }
 
+/** It is empty. */
 export async function createPlace(schema?: string): Promise<Place> {
-  const database = await createTestDatabase()
+  return placeIn(await createTestDatabase(), schema)
+}
+
+/** It has the tables of a format, without an installation. It is a copy, because the migrations take over a second. */
+export async function createPlaceOf(format: Format): Promise<Place> {
+  function prepare(url: string): Promise<void> {
+    const db = createNodePostgresDb({ url })
+    return createTables(db, format).finally(() => db.close())
+  }
+  return placeIn(await createTestDatabase({ template: { name: `format${format}`, prepare } }))
+}
+
+function placeIn(database: TestDatabase, schema?: string): Place {
   const open = (url: string): Db => createNodePostgresDb({ url, schema, maxConnections: 2 })
   const db = open(database.url)
   const logins: Login[] = []

@@ -33,8 +33,29 @@ export async function runScript(db: Db, sql: string): Promise<void> {
   await connection.execute(sqlFor({ sql }, db.schema)).finally(() => connection.close())
 }
 
+function insertInto(table: string, texts: string[]): string {
+  return `insert into "millrace".${table} overriding system value
+    select * from unnest(array[${texts.map(quotedText).join()}]::"millrace".${table}[])`
+}
+
+/** Runs the migrations of a format, and records them. */
+export async function createTables(db: Db, format: Format): Promise<void> {
+  const migrations = readFixture(format).rows.migrations!
+  const scripts =
+    format === 1
+      ? [gunzipSync(readFileSync(fixturePath('format-1.sql.gz')))]
+      : (await readMigrationFiles()).slice(0, migrations.length).map(({ sql }) => sql)
+  await runScript(db, [...scripts, insertInto('migrations', migrations)].join('\n;\n'))
+}
+
 /** Restores a fixture, as if its server had been killed two hours ago. */
-export async function restore(
+export async function restore(db: Db, format: Format, receiverUrl?: string): Promise<Filled> {
+  await createTables(db, format)
+  return restoreRows(db, format, receiverUrl)
+}
+
+/** Like {@link restore}, in a database that has the format's tables. */
+export async function restoreRows(
   db: Db,
   format: Format,
   receiverUrl = 'http://receiver.invalid',
@@ -44,17 +65,13 @@ export async function restore(
     (column) => `${column} = regexp_replace(${column}, '^http://[^/]+', '${receiverUrl}')`,
   )
   const script = [
-    ...(format === 1
-      ? [gunzipSync(readFileSync(fixturePath('format-1.sql.gz')))]
-      : (await readMigrationFiles()).slice(0, rows.migrations!.length).map(({ sql }) => sql)),
     // the migrations have put rows of their own there
     ...['streams', 'scans']
       .filter((table) => table in rows)
       .map((table) => `delete from "millrace".${table}`),
-    ...Object.entries(rows).map(
-      ([table, texts]) => `insert into "millrace".${table} overriding system value
-        select * from unnest(array[${texts.map(quotedText).join()}]::"millrace".${table}[])`,
-    ),
+    ...Object.entries(rows)
+      .filter(([table]) => table !== 'migrations')
+      .map(([table, texts]) => insertInto(table, texts)),
     ...Object.entries(sequences).map(([name, last]) => `select setval('"millrace".${name}', ${last})`),
     `update "millrace".webhooks set ${addresses.join()}`,
     ...(format === 1 ? [] : [notACopy]),
