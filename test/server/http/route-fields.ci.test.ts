@@ -93,6 +93,8 @@ async function send({ route, name }: Pick<Field, 'route' | 'name'>, value: unkno
   const values: typeof names = { ...names, locks: crypto.randomUUID() }
   const path = pattern.replace(/([\w-]+)\/:\w+/g, (_, kind: string) => `${kind}/${values[kind]}`)
   const query = new URLSearchParams(examples[route]!.query)
+  // a reader at the end of the stream would wait
+  if (name === '?limit') query.delete('wait')
   let { body } = examples[route]!
   if (!name.startsWith('?')) {
     const [outer = '', inner] = name.split('.')
