@@ -92,7 +92,6 @@ const repeatedInCi = new Set([
   'test/postgres/contract/db.contract.test.ts',
   'test/postgres/contract/streams.contract.test.ts',
   'test/postgres/contract/wakes.contract.test.ts',
-  'test/postgres/contract/webhooks.contract.test.ts',
 ])
 
 /** For the test which checks that they only name files that exist. */

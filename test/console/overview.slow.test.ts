@@ -43,7 +43,7 @@ describe.skipIf(!hasBrowser)('the console of somebody who only sends webhooks', 
     await figure(page, 'Longest wait', '1 d for Acme Ltd.').waitFor()
     expect(await toneOf(page, 'acme')).toContain('bad')
     expect(await toneOf(page, 'globex')).toContain('warn')
-    await expectReadable(page)
+    await expectReadable(page, { always: true })
     expectClean(page)
   })
 

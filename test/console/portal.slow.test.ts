@@ -487,7 +487,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const first = page.locator('summary').first()
     if (await first.isVisible()) await first.click()
     await page.getByRole('status', { name: 'Loading' }).waitFor({ state: 'detached' })
-    await expectReadable(page)
+    await expectReadable(page, { always: true })
     expectClean(page)
   })
 })

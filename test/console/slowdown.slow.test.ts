@@ -1,5 +1,6 @@
 import type { Page } from 'playwright-core'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { extent } from '../support/extent.ts'
 import { expectClean, expectReadable, hasBrowser, openPage, openProfile, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -72,12 +73,13 @@ describe.skipIf(!hasBrowser)('a webhook that is slowed down', { timeout }, () =>
     expectClean(page)
   })
 
-  it.each([
+  const languages = [
     ['en', 'Slowed down', /refused many events.* 2\.5\./, 'asked for a wait'],
     ['de', 'Verlangsamt', /in Folge abgelehnt.* 2,5\./, 'um eine Wartezeit gebeten'],
     ['es', 'Ralentizado', /ha rechazado muchos.* 2,5\./, 'ha pedido una espera'],
     ['fr', 'Ralenti', /a refusé de nombreux.* 2,5\./, 'a demandé d’attendre'],
-  ] as const)(
+  ] as const
+  it.each(extent(languages.slice(1, 2), [...languages]))(
     'the portal says why in "%s", and shows the next request',
     async (language, state, refused, requested) => {
       await refuse()

@@ -4,6 +4,7 @@ import { createRequire } from 'node:module'
 import type Axe from 'axe-core'
 import { chromium, type Browser, type BrowserContext, type Locator, type Page } from 'playwright-core'
 import { expect } from 'vitest'
+import { extent } from '../../support/extent.ts'
 import { isInstalled } from '../../support/installed.ts'
 
 /** In the order in which they are tried; Debian's is `apt-get install chromium`. */
@@ -142,15 +143,19 @@ interface AxeColours {
   getContrast(background: object, text: object): number
 }
 
-/** Checks a page in light on a screen, and in dark on a phone. */
-export async function expectReadable(page: Page): Promise<void> {
+/**
+ * Checks a page in light on a screen, and in dark on a phone.
+ *
+ * @param options.always axe is slow, so without this, the short form only runs it on the phone
+ */
+export async function expectReadable(page: Page, { always = false } = {}): Promise<void> {
   for (const { colorScheme, width } of [
     { colorScheme: 'light', width: 1440 },
     { colorScheme: 'dark', width: 360 },
   ] as const) {
     await page.emulateMedia({ colorScheme })
     await page.setViewportSize({ width, height: 800 })
-    await expectAccessible(page)
+    if (always || extent(colorScheme === 'dark', true)) await expectAccessible(page)
     const overflow = await page.evaluate(
       () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
     )

@@ -3,6 +3,7 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { readsOf, type Reads } from '../../support/reads-of.ts'
+import { extent } from '../../support/extent.ts'
 import { clear, crowd, setUp } from './support/crowd.ts'
 import { analyze, stopAutovacuum } from './support/statistics.ts'
 import { frequentStatements } from './support/frequent-statements.ts'
@@ -19,13 +20,15 @@ async function measure(db: Db): Promise<Map<string, Reads>> {
   return costs
 }
 
-it.for([
+const statistics = [
   { say: 'nothing', before: [setUp], after: [] },
   { say: 'empty', before: [analyze, setUp], after: [] },
   // with pages but no rows, Postgres expects no rows however large the table gets
   { say: 'emptied', before: [setUp, crowd(100), clear, analyze, setUp], after: [] },
   { say: 'huge', before: [setUp, analyze], after: [analyze] },
-])(
+]
+
+it.for(extent(statistics.slice(2), statistics))(
   'every frequent statement costs what its batch costs if the statistics say $say',
   async ({ before, after }) => {
     const database = await createMigratedDatabase()

@@ -288,33 +288,43 @@ const tables = Object.keys(clients).flatMap((client, row) =>
   ),
 )
 
-it.each(tables)('C1 R2: a %s with %s, in %s', { timeout: 120_000 }, async (kind, clientName, way) => {
-  const client = await clients[clientName]!()
-  const app = shop.create()
-  const cells = Object.entries(misbehaviours)
-    .filter(
-      ([, { clients: names }]) => names?.test(withVersion(clientName.replace('a wrapper of ', ''))) !== false,
-    )
-    .map(([title, { first, error, timeoutMs }]) => {
-      const name = uniqueName()
-      const { handle, useKept } = createHandler(client, name, first)
-      const retries = {
-        maxAttempts: error ? 1 : 100,
-        backoff: error ? { baseMs: 3_600_000 } : { baseMs: 1, maxMs: 500 },
-      }
-      const play = kinds[kind](app, name, client, { ...retries, ...(timeoutMs && { timeoutMs }) }, handle)
-      return { title, name, error, play, useKept }
-    })
-  await ways[way]!(app)
-  const errors = await Promise.all(cells.map(({ play }) => play()))
-  for (const [at, { title, name, error, useKept }] of cells.entries()) {
-    const late = (await useKept()).filter(({ status }) => status !== 'rejected')
-    expect.soft({ title, late, error: errors[at], rows: await rowsOf(name) }).toEqual({
-      ...{ title, late: [] },
-      ...(error ? { error: expect.stringMatching(error), rows: [] } : { error: null, rows: all }),
-    })
-  }
-})
+const mainTables = tables.filter(([, client]) =>
+  /^(Millrace|pg$|postgres\.js|Drizzle on pg|a wrapper)/.test(client),
+)
+
+// a project with other versions runs every client
+it.each(hasPackage('drizzle-orm') ? tables : extent(mainTables, tables))(
+  'C1 R2: a %s with %s, in %s',
+  { timeout: 120_000 },
+  async (kind, clientName, way) => {
+    const client = await clients[clientName]!()
+    const app = shop.create()
+    const cells = Object.entries(misbehaviours)
+      .filter(
+        ([, { clients: names }]) =>
+          names?.test(withVersion(clientName.replace('a wrapper of ', ''))) !== false,
+      )
+      .map(([title, { first, error, timeoutMs }]) => {
+        const name = uniqueName()
+        const { handle, useKept } = createHandler(client, name, first)
+        const retries = {
+          maxAttempts: error ? 1 : 100,
+          backoff: error ? { baseMs: 3_600_000 } : { baseMs: 1, maxMs: 500 },
+        }
+        const play = kinds[kind](app, name, client, { ...retries, ...(timeoutMs && { timeoutMs }) }, handle)
+        return { title, name, error, play, useKept }
+      })
+    await ways[way]!(app)
+    const errors = await Promise.all(cells.map(({ play }) => play()))
+    for (const [at, { title, name, error, useKept }] of cells.entries()) {
+      const late = (await useKept()).filter(({ status }) => status !== 'rejected')
+      expect.soft({ title, late, error: errors[at], rows: await rowsOf(name) }).toEqual({
+        ...{ title, late: [] },
+        ...(error ? { error: expect.stringMatching(error), rows: [] } : { error: null, rows: all }),
+      })
+    }
+  },
+)
 
 describe.each(Object.keys(kinds))('a %s', (kind) => {
   async function play(source: unknown, handle: (tx) => unknown, log = silentLog) {

@@ -118,6 +118,11 @@ const combine = (troubles: readonly Trouble[]): [Trouble, string][] =>
     .flatMap((trouble) => Object.keys(ways).map((way): [Trouble, string] => [trouble, way]))
     .filter(([{ name }, way]) => way !== 'drains' || !limitsOfDrains.has(name))
 
+const knownInTurns = knownTroubles.map((trouble, n): [Trouble, string] => [
+  trouble,
+  Object.keys(ways)[n % 2]!,
+])
+
 function sample(count: number): [Trouble, string][] {
   const random = createRandom(seed)
   const others = combine(
@@ -127,7 +132,7 @@ function sample(count: number): [Trouble, string][] {
 }
 
 for (const [trouble, way] of extent(
-  [...combine(knownTroubles), ...sample(4)],
+  [...knownInTurns, ...sample(1)],
   combine([...tableTroubles, ...largeTroubles]),
 ))
   test(

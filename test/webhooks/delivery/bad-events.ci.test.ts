@@ -1,14 +1,14 @@
 // One response is news about one event: what a failure may cost the customer, and what a recovery sends.
 import { describe, expect, it } from 'vitest'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
-import { drivenWays } from './support/driven-ways.ts'
+import { drainsOrAll, forwardersOrAll } from './support/driven-ways.ts'
 
 const second = 1_000
 const minute = 60 * second
 const hour = 60 * minute
 const startPlatform = usePlatform()
 
-describe.for(drivenWays)('an event that always fails, with %s', ([, way, tenant]) => {
+describe.for(drainsOrAll)('an event that always fails, with %s', ([, way, tenant]) => {
   /** Publishes for these keys at once, then every 500 ms, and ever more rarely until the first event's last attempt. */
   async function requestsFor(ordering, keys, answer, untilMs = 76 * hour) {
     const platform = await startPlatform(way)
@@ -51,7 +51,7 @@ describe.for(drivenWays)('an event that always fails, with %s', ([, way, tenant]
   })
 })
 
-describe.for(drivenWays)('a recovery, with %s', ([, way, tenant]) => {
+describe.for(forwardersOrAll)('a recovery, with %s', ([, way, tenant]) => {
   it('W18: gives an event that fails again with a 502 no further early tries', async () => {
     const platform = await startPlatform(way)
     await platform.webhook('shop', { tenant })

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
-import { drivenWays } from './support/driven-ways.ts'
+import { drainsOrAll } from './support/driven-ways.ts'
 
 const second = 1_000
 const minute = 60 * second
 const startPlatform = usePlatform()
 
-describe.for(drivenWays)('early tries with %s', ([, way, tenant]) => {
+describe.for(drainsOrAll)('early tries with %s', ([, way, tenant]) => {
   /** The first event of each key has failed twice, and its third attempt is planned for five minutes later. A 530 has no ladder. */
   async function afterTwoAttempts(input = {}, answer = { status: 530 }, keys = ['a']) {
     const platform = await startPlatform(way)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { extent } from '../../support/extent.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
@@ -357,6 +358,9 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     await publish('a')
     expect(await accepted()).toEqual([2])
   })
+
+  // it is costly, and drains take three times as long
+  if (extent(!way.forwarders, false)) return
 
   it('W22: new events wait behind more keys than a claim lists', async () => {
     const { platform, webhooks, id, answer, publish, accepted } = await outage()

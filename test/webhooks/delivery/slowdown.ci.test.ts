@@ -3,7 +3,7 @@ import { mostAtOnce, urlOf } from '../../runtime/edge/support/driven-endpoints.t
 import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
 import { beginPause } from './support/begin-pause.ts'
-import { drivenWays } from './support/driven-ways.ts'
+import { drainsOrAll, drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
 const minute = 60 * second
@@ -41,7 +41,7 @@ const bursts = [
   ['in a fixed window, with five keys', fixedWindow, { keys: 5, afterMs: 50, mostRefused: 100 }],
 ]
 
-describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, way, tenant]) => {
+describe.for(drainsOrAll)('an endpoint that asks us to slow down, with %s', ([, way, tenant]) => {
   it.for(extent(bursts.slice(0, 2), bursts))(
     'W19: gets a burst at its pace of ten a second, %s',
     async ([, limiter, { keys, afterMs, mostRefused }]) => {

@@ -3,6 +3,8 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { findWork, type Work } from '../../../src/runtime/drains/find-work.ts'
 import { claimWebhooks, type Claim, type ClaimRequest } from '../../../src/webhooks/engine/claim/claim.ts'
 import { createClaims } from '../../../src/webhooks/engine/claim/small-claim.ts'
+import { extent } from '../../support/extent.ts'
+import { createRandom } from '../../support/random.ts'
 import {
   at,
   combinations,
@@ -144,9 +146,12 @@ async function expectAll(
   size: number,
   ask: (stored: Stored[]) => Promise<Comparison[]>,
 ): Promise<void> {
+  const random = createRandom('states')
+  // the short form has a sample of a long list
+  const tried = all.filter(() => random.chance(extent(Math.max(0.3, 100 / all.length), 1)))
   const wrong: string[] = []
-  for (let n = 0; n < all.length && wrong.length < 10; n += size)
-    await store.with(all.slice(n, n + size), async (stored) => {
+  for (let n = 0; n < tried.length && wrong.length < 10; n += size)
+    await store.with(tried.slice(n, n + size), async (stored) => {
       for (const comparison of await ask(stored)) {
         const [webhook, found, expected] = comparison.map((part) => JSON.stringify(part))
         if (found !== expected) wrong.push(`${webhook}: ${found} instead of ${expected}`)

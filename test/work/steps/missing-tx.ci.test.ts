@@ -30,13 +30,17 @@ function gate() {
   return { open, opened }
 }
 
-describe.each([
+const places = [
   ['step', 'its own db', 'a started app'],
   ['step', 'no db', 'drains'],
   ['consumer', 'its own db', 'drains'],
   ['consumer', 'no db', 'a started app'],
   ['transaction', 'no db', 'a started app'],
-])('a %s with %s, in %s', (kind, client, way) => {
+]
+/** The transaction has the same client and way. */
+const fewPlaces = places.filter(([kind, client]) => kind !== 'consumer' || client !== 'no db')
+
+describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, way) => {
   /** Runs each program in a transaction of its own, which first writes a row. */
   async function play(programs: Record<string, (given) => unknown>, options = {}) {
     const error = vi.fn<(facts: object, message: string) => void>()

@@ -17,8 +17,10 @@ describe.for(extent(cheap, all))('the scene %s', ([, { groups, goals }]) => {
 
   it('W4, W18, W19: reaches its figures within the limits', { timeout: 900_000 }, async () => {
     const histories: History[] = []
-    for (const endpoints of groups())
+    for (const group of groups()) {
+      const endpoints = extent(group.slice(0, 1), group)
       histories.push(...(await play(await startPlatform(ways.forwarder.options), endpoints)))
+    }
     for (const { name, most, measure } of goals)
       expect.soft(measure(histories), name).toBeLessThanOrEqual(most)
     expect(histories.flatMap((history) => faultsOf('forwarder', history))).toEqual([])

@@ -16,3 +16,7 @@ export const drivenWays: DrivenWay[] = extent(some, [
   ['drains in Durable Objects, for a tenant', withObjects, 'acme'],
   ['a serverless app on Node, for a tenant', { app() {}, queue: {} }, 'acme'],
 ])
+
+/** For costly cases, the short form has one way. Share the files of a guarantee between these two, so that CI has it in both. */
+export const forwardersOrAll: DrivenWay[] = extent(some.slice(0, 1), drivenWays)
+export const drainsOrAll: DrivenWay[] = extent(some.slice(1), drivenWays)
