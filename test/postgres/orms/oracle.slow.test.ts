@@ -91,7 +91,7 @@ async function runLent(client: string, kind: string, programs: Program[]) {
 
 const all = [own, ...Object.keys(orms)]
 /** A project with other versions runs all. */
-const clients = hasPackage('drizzle-orm') ? all : extent(['Drizzle on pg'], all)
+const clients = hasPackage('drizzle-orm') ? all : extent(['Drizzle on pg', 'Knex'], all)
 
 it.each(clients)(
   'C1 R2: correct programs with %s give the same rows, order, results and hooks',

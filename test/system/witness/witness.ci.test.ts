@@ -118,11 +118,6 @@ const combine = (troubles: readonly Trouble[]): [Trouble, string][] =>
     .flatMap((trouble) => Object.keys(ways).map((way): [Trouble, string] => [trouble, way]))
     .filter(([{ name }, way]) => way !== 'drains' || !limitsOfDrains.has(name))
 
-const knownInTurns = knownTroubles.map((trouble, n): [Trouble, string] => [
-  trouble,
-  Object.keys(ways)[n % 2]!,
-])
-
 function sample(count: number): [Trouble, string][] {
   const random = createRandom(seed)
   const others = combine(
@@ -132,7 +127,7 @@ function sample(count: number): [Trouble, string][] {
 }
 
 for (const [trouble, way] of extent(
-  [...knownInTurns, ...sample(1)],
+  [...combine(knownTroubles), ...sample(4)],
   combine([...tableTroubles, ...largeTroubles]),
 ))
   test(

@@ -4,7 +4,7 @@ import { defaultScheduleMs } from '../../../src/webhooks/engine/attempt/retry-po
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
-import { drainsOrAll } from './support/driven-ways.ts'
+import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
 const minute = 60 * second
@@ -66,8 +66,8 @@ function expectFullSchedules(log) {
   }
 }
 
-describe.for(drainsOrAll)('order with %s', (way) => {
-  const seeds = Array.from({ length: extent(1, 12) }, (_, n) => `${testSeed()} ${way[0]} ${n}`)
+describe.for(drivenWays)('order with %s', (way) => {
+  const seeds = Array.from({ length: extent(2, 12) }, (_, n) => `${testSeed()} ${way[0]} ${n}`)
 
   it.for(seeds)("W18: never makes a key's newest event wait longer (%s)", async (seed) => {
     const outage = outageOf(seed)

@@ -8,7 +8,7 @@ import { play } from './play.ts'
 import { groupsOf, ways, type Way } from './ways.ts'
 
 const seed = testSeed()
-const sizes: Record<Way, number> = { forwarder: extent(15, 300), drains: extent(3, 30) }
+const sizes: Record<Way, number> = { forwarder: extent(50, 300), drains: extent(10, 30) }
 const plays = (Object.keys(ways) as Way[]).flatMap((way) =>
   groupsOf(way, seed, sizes[way]).map((endpoints) => ({ way, endpoints, from: endpoints[0].name })),
 )
