@@ -10,7 +10,7 @@ import { drizzle as onPostgresJs } from 'drizzle-orm/postgres-js'
 import { PgSchema, text } from 'drizzle-orm/pg-core'
 import pg from 'pg'
 import postgres from 'postgres'
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { slowsPromises } from '../../../src/base/ports/async-context.ts'
 import type { Millrace } from '../../../src/millrace.ts'
 import { enclosingTransactions } from '../../../src/postgres/db/adapters/app-transaction.ts'
@@ -310,6 +310,27 @@ describe.each([
     await Promise.all([expect(failing).rejects.toThrow('type'), client.query('rollback')])
     await publish(client)
     expect(await stored()).toEqual({ rows: 0, events: 1 })
+  })
+
+  it('works through a proxy that passes a statement on as one object', async () => {
+    const query = (text: string, values: unknown[]): unknown => client.query({ text, values })
+    const proxy = new Proxy(client, {
+      get: (target, key) => (key === 'query' ? query : Reflect.get(target, key)),
+    })
+    await client.query('begin')
+    await Promise.all([publishSlowly(proxy), client.query('commit')])
+    expect(await stored()).toEqual({ rows: 0, events: 1 })
+  })
+
+  it('is wrapped only once by two copies of Millrace', async () => {
+    vi.resetModules()
+    const copy = (await import('../../../src/millrace.ts')).createMillrace({ db }).stream(name)
+    await publish(client)
+    const { query } = client
+    await client.query('begin')
+    const writes = [publishSlowly(client), copy.publish({ type: 'made', data: 1 }, { tx: client })]
+    await Promise.all([...writes, client.query('rollback')])
+    expect([client.query === query, (await stored()).events]).toEqual([true, 1])
   })
 
   it("works below and above the app's own `query`", async () => {

@@ -2,6 +2,7 @@
 import { entityKind, sql } from 'drizzle-orm'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
+import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
 import { uncached, uniqueStatement } from '../../../base/ports/uncached.ts'
 import { isHttpBatch } from '../batch.ts'
 import type { DrizzlePg } from '../port.ts'
@@ -156,7 +157,7 @@ function overDrizzle(tx: DrizzlePg): Send {
 }
 
 /** The values of our statements on clients of `pg`, by which hold-end.ts tells them from the app's. */
-export const ownValues: WeakSet<object> = new WeakSet()
+export const ownValues: WeakSet<object> = sharedByCopies('ownValues', () => new WeakSet<object>())
 
 function overQuery(client: QueryClient): Send {
   const send = async (statement: Statement): Promise<unknown> =>

@@ -1,5 +1,6 @@
 // A write waits for several things before its statement. If nobody awaits it, the app's ROLLBACK on a client of `pg` would get
 // ahead, and the write would commit on its own. So the client's `query` holds such a statement back, and all that follows it.
+import { sharedByCopies } from '../../../base/ports/shared-by-copies.ts'
 import { ownValues } from './clients.ts'
 import type { Foreign, Method } from './foreign.ts'
 import { lending, loanOf } from './lend.ts'
@@ -17,7 +18,7 @@ const transactionControl =
   /(?:^|;)(?:\s|--[^\n]*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(?:begin|start|commit|end|abort|rollback|savepoint|release|prepare\s+transaction)\b/i
 
 /** By our `query`, because an app may replace that, and put it back later. */
-const lines = new WeakMap<Method, Line>()
+const lines = sharedByCopies('clientLines', () => new WeakMap<Method, Line>())
 
 /** Whether a loan guards the end of this client's transaction instead. */
 export function isLentClient(client: object): boolean {
@@ -55,7 +56,7 @@ function lineOf(client: Foreign): Line {
   const line: Line = { writes: 0, held: [] }
   function query(this: unknown, ...given: Foreign[]): unknown {
     const send = (): unknown => (own ?? Object.getPrototypeOf(client).query).apply(this, given)
-    if (line.writes === 0 || ownValues.has(given[1]!)) return send()
+    if (line.writes === 0 || ownValues.has(given[1] ?? given[0]?.values)) return send()
     const isControl = transactionControl.test(given[0]?.text ?? given[0])
     if (!isControl && line.held.length === 0) return send()
     const answer = hold(line, isControl, send)
