@@ -19,7 +19,7 @@ import type { RouteContext } from './route-context.ts'
 type Options = RepeatOptions & Pick<AppOptions, 'ports'>
 type Handled = Response | { response: Response }
 
-/** The `result` of a receipt. `unknown`: the handler has lost its connection, and may have committed. */
+/** The `result` of a receipt. `unknown`: the handler has failed, but may have committed. */
 type Stage = 'running' | 'unknown' | 'done'
 
 interface KeptResponse {

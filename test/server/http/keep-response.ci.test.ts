@@ -85,11 +85,15 @@ async function requestFor(route: string, name: string) {
 }
 
 /** Makes the next statement that has this text fail like a lost connection, before or after it is sent. */
-function loseOnce(moment: 'before' | 'after', part: string): void {
+function loseOnce(
+  moment: 'before' | 'after',
+  part: string,
+  code: 'DATABASE_UNAVAILABLE' | 'DATABASE_BUSY' = 'DATABASE_UNAVAILABLE',
+): void {
   spy[moment]((text) => {
     if (!text.includes(part)) return
     spy[moment](() => {})
-    throw new MillraceError('DATABASE_UNAVAILABLE', 'the connection was lost')
+    throw new MillraceError(code, 'the connection was lost')
   })
 }
 
@@ -169,6 +173,35 @@ it('H1: if the outcome is unknown, a repeat is refused, unless it can do no harm
   loseOnce('before', 'delete from "millrace"."webhooks"')
   expect(await remove()).toMatchObject({ status: 503 })
   expect(await remove()).toMatchObject({ status: 204 })
+})
+
+it('H1: a repeat is refused if the database was too busy after the change, but not before it', async () => {
+  const tenant = freshName()
+  const seek = repeatable('POST', `${await newWebhook(tenant)}/seek`)
+  const { key: bearer } = await client.keys.create({
+    name: 'own',
+    tenant,
+    streams: ['s'],
+    scopes: ['manage', 'read'],
+  })
+  spy.after((text) => {
+    if (!text.includes('seek_webhook')) return
+    spy.after(() => {})
+    loseOnce('before', 'lastTest', 'DATABASE_BUSY')
+  })
+  expect(await seek({ bearer, body: { offset: 0 } })).toMatchObject({ status: 503 })
+  expect(await seek({ bearer, body: { offset: 0 } })).toMatchObject({ status: 409 })
+  const again = await requestFor('POST /v1/webhooks/:id/seek', freshName())
+  loseOnce('before', 'seek_webhook', 'DATABASE_BUSY')
+  expect([(await again()).status, (await again()).status]).toEqual([503, 200])
+})
+
+it.each(['one', null])('a deletion with a body deletes nothing, with the key %s', async (key) => {
+  const path = await newWebhook()
+  const remove = repeatable('DELETE', path, key)
+  const refused = { status: 400, text: expect.stringContaining('dryRun') }
+  expect(await remove({ body: { dryRun: true } })).toMatchObject(refused)
+  expect(await remove()).toMatchObject({ status: 204, replayed: null })
 })
 
 it("H2: a customer's repeat needs its rights, also for a webhook that it has deleted", async () => {

@@ -2,6 +2,7 @@ import { heldBody, retryBody, failBody } from '../../../base/api/bodies.ts'
 import { list, type Schema } from '../../../base/api/json-schema.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { queueMessageRoutes } from '../../../base/api/routes/queue-messages.ts'
+import { afterWrite } from '../../../postgres/db/may-have-committed.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import { parseJson } from '../../../base/json/scan.ts'
@@ -97,7 +98,7 @@ function change(options: AppOptions): Handler<'PATCH /v1/queues/:queue/messages/
         await messageOf(options.db, c),
         ', or is a run whose input is fixed by its steps, its source or its table',
       )
-    return jsonText(c, withData(await messageOf(options.db, c)))
+    return jsonText(c, withData(await afterWrite(messageOf(options.db, c))))
   }
 }
 

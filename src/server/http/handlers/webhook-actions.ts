@@ -12,6 +12,7 @@ import type { Described, Schema } from '../../../base/api/json-schema.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { webhookActionRoutes } from '../../../base/api/routes/webhook-actions.ts'
 import type { SeekTarget } from '../../../base/api/webhook.ts'
+import { afterWrite } from '../../../postgres/db/may-have-committed.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import { challengeWebhook } from '../../../webhooks/registry/challenge-webhook.ts'
@@ -86,7 +87,7 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       const { offset, waiting } = await seekWebhook(db, id, targetOf(body, view), { by })
       if (view.tenant === null) return { offset, waiting }
       // a customer must not see the offsets of others, so return the last of its own before that place
-      return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
+      return { offset: shownWebhook(view, await afterWrite(getWebhook(db, id))).offset, waiting }
     }),
     'POST /v1/webhooks/:id/stop-resend': act(options, nothing, async (id, _, { view, by }) =>
       shownWebhook(view, await stopResend(db, id, { by })),
