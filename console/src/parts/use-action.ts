@@ -10,8 +10,12 @@ import { refreshQueries } from './refresh-queries.ts'
 
 /** On a fast connection, the second click of a double click comes after the answer to the first. */
 let isSecondClick = false
-addEventListener('click', ({ detail }) => (isSecondClick = detail > 1), { capture: true })
-addEventListener('keydown', ({ repeat }) => (isSecondClick = repeat), { capture: true })
+/** Each repeat of Enter also makes a click, without a `detail`. */
+let isKeyHeld = false
+const first = { capture: true }
+addEventListener('click', ({ detail }) => (isSecondClick = detail === 0 ? isKeyHeld : detail > 1), first)
+addEventListener('keydown', ({ repeat }) => (isSecondClick = isKeyHeld = repeat), first)
+addEventListener('keyup', () => (isKeyHeld = false), first)
 
 /** A change at the server, and how it stands. */
 export type ActionState<Result, Input> = Omit<UseMutationResult<Result, Error, Input>, 'mutateAsync'>
