@@ -81,6 +81,21 @@ it('a dry run counts what a seek skips and gives up', async () => {
   expect(await states()).toBe('delivered dead dead dead skipped dead skipped waiting')
 })
 
+it('a skip during a resend counts only the new events, and keeps the dead letters', async () => {
+  const { platform, webhooks, id, publish, pause, states, arriving } = await start(3, {}, [1])
+  await pause()
+  await publish(3, 4, 5)
+  await platform.advance(3_000)
+  const { offset } = (await webhooks.deliveries(id)).deliveries[1]!
+  await webhooks.seek(id, { offset: 0, direction: 'back' })
+  const skip = { offset, direction: 'forward', skipRetries: true } as const
+  expect(await webhooks.seek(id, { ...skip, dryRun: true })).toMatchObject({ count: 0, skipped: 2 })
+  await webhooks.seek(id, skip)
+  expect(await states()).toBe('delivered dead delivered skipped skipped waiting')
+  await webhooks.resume(id)
+  expect(await arriving()).toEqual([5])
+})
+
 it('a seek with a direction never moves the other way', async () => {
   const { platform, webhooks, id, publish, pause, arriving } = await start(2)
   await pause()
