@@ -203,6 +203,21 @@ describe.for(drainsOrAll)('an endpoint that asks us to slow down, with %s', ([, 
     expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 8, unread: 0 })
   })
 
+  it('W19: is left alone from its response on, and not from when that was stored', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant, maxAttempts: 1 })
+    platform.endpoints.answer = () => refusal(429, 20)
+    for (const { data } of numbered(12)) {
+      await platform.publish([{ data, tenant }])
+      await platform.advance(2 * second)
+    }
+    await platform.advance(minute)
+    const [last, next] = platform.endpoints.arrivals.slice(7)
+    expect(next.begun - last.begun).toBeGreaterThanOrEqual(20 * second)
+    // a queue only counts whole seconds
+    expect(next.begun - last.begun).toBeLessThan(20 * second + ('forwarders' in way ? 200 : 1_200))
+  })
+
   it('W19: is not left alone for a minute after three seconds of maintenance', async () => {
     const platform = await startPlatform(way)
     await platform.webhook('shop', { tenant })

@@ -155,6 +155,7 @@ export class Outbox {
       answer,
       early: facts?.isEarly === true || undefined,
       endedAt: delivered ? this.#clock.now() : undefined,
+      pausedUntil: slowed && this.#clock.now() + slowed.pauseMs,
       ...slowed,
     })
   }
@@ -249,7 +250,10 @@ export class Outbox {
     this.#pending = null
     this.#health = unknown
     const now = this.#clock.now()
-    for (const line of log) if (line.endedAt !== undefined) line.agoMs = Math.round(now - line.endedAt)
+    for (const line of log) {
+      if (line.endedAt !== undefined) line.agoMs = Math.round(now - line.endedAt)
+      if (line.pausedUntil !== undefined) line.pauseMs = Math.max(0, Math.ceil(line.pausedUntil - now))
+    }
     // no spreads: they take several times as long
     return {
       webhookId,
