@@ -528,7 +528,7 @@ export type SeekTarget = ({ offset: number } | { time: Date }) & {
   skipRetries?: boolean | undefined
   /**
    * Only moves the webhook this way. With `back`, it skips no event that still waits. With `forward`, it starts no resend if
-   * the webhook has already passed that place. Default: either way.
+   * the webhook has already passed that place, and `skipRetries` spares the retries after it. Default: either way.
    */
   direction?: 'back' | 'forward' | undefined
 }

@@ -7,7 +7,7 @@ import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { defaultEngineSettings } from '../engine/limits/settings.ts'
 import { noWebhook } from './get-webhook.ts'
-import { assertTarget, offsetAhead, placeOf } from './seek-webhook.ts'
+import { assertTarget, givenPlaceOf, offsetAhead, placeOf } from './seek-webhook.ts'
 
 /** How many of the latest flushes show how long a request takes. */
 const sampledFlushes = 50
@@ -42,7 +42,7 @@ export async function estimateResend(
     sql`with found as (
         select w.*, w."offset" as "from", greatest(w."offset", (w.resend ->> 'origin'::text)::bigint) as origin
         from ${webhooks} w where w.id = ${id}::text
-      ), place as materialized (select f.*, ${placeOf(on, target)} as "to" from found f)
+      ), place as materialized (select f.*, ${placeOf(on, target)} as "to", ${givenPlaceOf(on, target)} as given from found f)
       select p."to"::text, ${qualified(on, 'last_offset')}()::text as last, json_build_object(
           'count', c.o_count, 'capped', c.o_capped, 'format', p.format, 'skippedCapped', k.o_capped,
           'skipped', greatest(0, k.o_count - d.tried - (select count(*) from ${qualified(on, 'sent_events')}(p.id, p.origin, p."to")))
@@ -57,7 +57,8 @@ export async function estimateResend(
       from place p cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p."to", p.origin) c
       cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p.origin, p."to") k
       cross join lateral (
-        select count(*) filter (where d."offset" > p.origin) as tried, count(*) filter (where d.state <> 'dead') as waiting
+        select count(*) filter (where d."offset" > p.origin) as tried,
+          count(*) filter (where d.state <> 'dead' and d."offset" <= p.given) as waiting
         from ${deliveries} d where d.webhook_id = p.id and d."offset" <= p."to") d`,
   )
   if (row === undefined) throw noWebhook()

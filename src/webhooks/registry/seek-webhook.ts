@@ -28,7 +28,12 @@ export async function seekWebhook(
   assertTarget(id, target)
   const { skipRetries = false, direction } = target
   const on = executorFor(db, options)
-  const row = await move(on, id, placeOf(on, target), { skipRetries, direction, by: options.by })
+  const row = await move(on, id, placeOf(on, target), {
+    skipRetries,
+    direction,
+    given: givenPlaceOf(on, target),
+    by: options.by,
+  })
   if (row === undefined) throw noWebhook()
   if (row.waiting === null) throw offsetAhead(row)
   return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
@@ -70,16 +75,18 @@ export async function skipAndResume(
 
 type Moved = { to: string; last: string; is_back: boolean; waiting: string | null }
 
+interface Move extends ByOption, Pick<SeekTarget, 'direction'> {
+  skipRetries: boolean
+  /** The place that was asked for, if `direction` can change it. */
+  given?: SQL
+  resuming?: SQL
+}
+
 async function move(
   on: Executor,
   id: string,
   to: SQL,
-  {
-    skipRetries,
-    direction,
-    resuming,
-    by,
-  }: ByOption & Pick<SeekTarget, 'direction'> & { skipRetries: boolean; resuming?: SQL },
+  { skipRetries, direction, given = to, resuming, by }: Move,
 ): Promise<Moved | undefined> {
   const { webhooks } = on.tables
   // a statement can't change the spans that its function has changed, and those begin here
@@ -90,6 +97,11 @@ async function move(
     ...effectsOf(on, skipRetries || direction === 'forward'),
     ...(resuming && { state: sql`true` }),
   }
+  // the webhook may have gone on since that place was chosen, and its later retries were not meant
+  const seek =
+    skipRetries && direction === 'forward'
+      ? sql`${qualified(on, 'skip_through')}(m.id, p."to", p.given)`
+      : sql`${qualified(on, 'seek_webhook')}(m.id, p."to", ${skipRetries}::boolean)`
   const [row] = await runQuery<Moved>(
     on,
     sql`with found as (
@@ -97,14 +109,14 @@ async function move(
           greatest(w."offset", (w.resend ->> 'origin'::text)::bigint) as origin, ${qualified(on, 'last_offset')}() as last
         from ${webhooks} w
         where w.id = ${id}::text ${resuming && sql`and w.state <> 'active'`} for update
-      ), place as materialized (select f.*, ${to} as "to" from found f),
+      ), place as materialized (select f.*, ${to} as "to", ${given} as given from found f),
       moved as (
         update ${webhooks} w set lease_token = null, lease_until = null, lease_version = w.lease_version + 1,
           updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
         from place p where w.id = p.id and p."to" <= p.last returning w.id, w.stream_id, w.tenant
       ), ${forgetSpans(on, changed)}
       select p."to"::text, p.last::text, p."to" < p."from" as is_back,
-        (select ${qualified(on, 'seek_webhook')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
+        (select ${seek} from moved m)::text as waiting,
         ${qualified(on, 'wake_stream')}(p.stream_id),
         ${audited(on, 'webhook.updated', 'moved', by, fields)} as audited
       from place p`,
@@ -122,12 +134,16 @@ function effectsOf(on: Executor, isSkip: boolean): Record<string, SQL> {
   }
 }
 
+/** An SQL expression for the offset that the target names in the stream of a webhook `f`, whatever its `direction`. */
+export function givenPlaceOf(on: Executor, target: SeekTarget): SQL {
+  return 'offset' in target
+    ? sql`${target.offset}::bigint`
+    : sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
+}
+
 /** An SQL expression for the target's offset, at a webhook `f` whose own offset is `"from"`, and was `origin` before its resend. */
 export function placeOf(on: Executor, target: SeekTarget): SQL {
-  const place =
-    'offset' in target
-      ? sql`${target.offset}::bigint`
-      : sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
+  const place = givenPlaceOf(on, target)
   if (target.direction === undefined) return place
   if (target.direction === 'back') return sql`least(f."from", ${place})`
   // after a failover, a webhook can be beyond the last offset

@@ -619,6 +619,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('restore_deliveries', 'none')
     await call('end_resend', 'none', 0)
     await call('seek_webhook', 'none', 0, false)
+    await call('skip_through', 'none', 0, 0)
     await call('owe_deliveries', 'none', 1, null, null)
     await call('forget_resends', 1)
     await call('without_repeats', 'none', [1])

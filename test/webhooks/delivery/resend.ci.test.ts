@@ -96,6 +96,36 @@ it('a skip during a resend counts only the new events, and keeps the dead letter
   expect(await arriving()).toEqual([5])
 })
 
+it.for(['active', 'sending', 'resending'])(
+  'W13: a skip forward spares the retries after its place, which go on in order: %s',
+  async (state) => {
+    const { platform, webhooks, id, publish, pause, states, arriving } = await start(1)
+    platform.endpoints.answer = () => ({ status: 503 })
+    await publish(1, 2, 3, 4)
+    await platform.publish([{ data: 5, key: 'other', tenant: 'acme' }])
+    await arriving()
+    expect(await webhooks.get(id)).toMatchObject({ retrying: 2, blocked: 3 })
+    const { offset } = (await webhooks.deliveries(id)).deliveries[3]!
+    const target = { offset, skipRetries: true, direction: 'forward' } as const
+    expect(await webhooks.seek(id, { ...target, dryRun: true })).toMatchObject({ skipped: 2 })
+    if (state === 'sending') {
+      platform.endpoints.answer = () => ({ status: 503, afterMs: 5_000 })
+      await webhooks.recover(id)
+      expect(await arriving(2_000)).toContain(1)
+    } else if (state === 'resending') {
+      await webhooks.seek(id, { offset: 0 })
+      expect(await arriving()).toContain(0)
+      await pause()
+    }
+    platform.endpoints.answer = () => ({})
+    await platform.time.finish(webhooks.seek(id, target))
+    if (state === 'resending') await webhooks.resume(id)
+    expect((await arriving(60_000)).filter((data) => data !== 5)).toEqual([3, 4])
+    await arriving(2 * hour)
+    expect(await states()).toBe('delivered dead dead delivered delivered delivered')
+  },
+)
+
 it('a seek with a direction never moves the other way', async () => {
   const { platform, webhooks, id, publish, pause, arriving } = await start(2)
   await pause()
