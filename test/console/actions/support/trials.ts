@@ -4,6 +4,7 @@ import { button } from '../../support/browser.ts'
 import type { Arranged, PageAction } from './page-action.ts'
 
 const isWrite = (request: Request): boolean => request.method() !== 'GET'
+const isDryRun = (request: Request): boolean => request.postData()?.includes('"dryRun":true') === true
 const patiently = { timeout: 30_000 }
 
 const changed = 'after somebody else has changed its subject'
@@ -52,7 +53,7 @@ export const trials: Record<string, (action: Arranged) => Promise<void>> = {
     let thaw: (() => void) | undefined
     let isLost = false
     await page.route('**/v1/**', async (route) => {
-      if (isLost || !isWrite(route.request())) return route.fallback()
+      if (isLost || !isWrite(route.request()) || isDryRun(route.request())) return route.fallback()
       isLost = true
       // not earlier, because an action may read before it writes
       thaw = await freeze(page)
