@@ -48,8 +48,9 @@ export function Replay({ webhook, close }: { webhook: Webhook; close: () => void
       close={close}
     >
       <p>
-        Choose where to start. Every event after that is sent: also those that were delivered or skipped, and
-        those from before the webhook was added. {standstill}
+        Choose where to start. Every later event that the stream still keeps is sent: also those that were
+        delivered or skipped, and those from before the webhook was added. Events that retention has deleted
+        can’t be sent. {standstill}
       </p>
       {field}
       <p role="status">
