@@ -91,4 +91,24 @@ describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
     await page.getByText('Waiting events skipped').waitFor()
     expectClean(page)
   })
+
+  it.for([
+    ['sent', 'Nothing was left to skip. The events have gone out or been skipped meanwhile.'],
+    ['fewer', 'Events that were skipped: 2. Nothing is sent until the webhook is resumed.'],
+  ] as const)('says what a skip has done after somebody else has acted: %s', async ([stream, said]) => {
+    const { webhooks } = site.client
+    const paused = await site.world.webhook({ stream, paused: true })
+    await site.world.publish([null, null, null], stream)
+    const page = await openDialog('Skip events', paused.id)
+    await page.getByText('Events that will be skipped: 3.').waitFor()
+    if (stream === 'sent') {
+      await webhooks.resume(paused.id)
+      await expect.poll(() => webhooks.get(paused.id)).toMatchObject({ unread: 0 })
+    } else await webhooks.giveUp(paused.id, (await webhooks.deliveries(paused.id)).deliveries[0]!.offset)
+    await button(page, 'Skip').click()
+    expect((await page.getByText(said).textContent())!.trim().endsWith(said)).toBe(true)
+    const [latest] = await webhooks.history(paused.id)
+    expect(latest?.fields.includes('skipped')).toBe(stream === 'fewer')
+    expectClean(page)
+  })
 })

@@ -5,8 +5,8 @@ import { DialogForm } from '../../parts/dialog-form.tsx'
 import { problemText } from '../../parts/states.tsx'
 import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useAction } from '../../parts/use-action.ts'
-import { useSkip, type Place } from '../../parts/use-skip.ts'
-import { useStandstill } from '../../parts/use-standstill.ts'
+import { useSkip, type Place, type Skip, type Skipped } from '../../parts/use-skip.ts'
+import { standstillOf, useStandstill } from '../../parts/use-standstill.ts'
 import { usePlaceField } from './place-field.tsx'
 
 interface SkipProps {
@@ -55,11 +55,16 @@ function SkipForm(
   const skip = useSkip(client, webhook, { until: resend ? undefined : until, skipRetries })
   const { mutate, isPending, error } = useAction({
     async mutationFn() {
-      await client.webhooks.seek(id, skip.data!.target)
-      if (resumes) await client.webhooks.resume(id)
+      const counted = skip.data!
+      const outcome = outcomeText(counted, await counted.run())
+      // somebody may have paused or resumed it since the page last asked
+      const stopped = standstillOf(await (resumes ? client.webhooks.resume(id) : client.webhooks.get(id)))
+      return resumes
+        ? `Resumed. ${stopped ?? 'New events are sent.'} ${outcome}`
+        : `${outcome} ${stopped ?? ''}`
     },
-    onSuccess() {
-      say(resumes ? 'Resumed. New events are sent.' : `The events were skipped. ${standstill ?? ''}`)
+    onSuccess(message) {
+      say(message)
       close()
     },
     onError: closeIfOutdated(close),
@@ -78,7 +83,10 @@ function SkipForm(
       <p role="status">
         {resend && 'Events are being sent again. Stop that first.'}
         {skip.isLoading && 'Counting events …'}
-        {skip.data?.isEmpty && 'There is nothing to skip.'}
+        {skip.data?.isEmpty &&
+          (skip.data.retries === null
+            ? 'There is nothing to skip.'
+            : `Events that are being retried, or wait behind a retry: ${skip.data.retries}. “Also skip retries” includes them. There is nothing else to skip.`)}
         {skip.data?.isEmpty === false && (
           <>
             <b>Events that will be skipped: {skip.data.amount}.</b>{' '}
@@ -90,4 +98,15 @@ function SkipForm(
       </p>
     </DialogForm>
   )
+}
+
+function outcomeText(counted: Skip, skipped: Skipped): string {
+  if (skipped === 'unknown') return 'The events were skipped, except any that had gone out by then.'
+  if (skipped.isEmpty)
+    return counted.isEmpty
+      ? ''
+      : 'Nothing was left to skip. The events have gone out or been skipped meanwhile.'
+  return skipped.amount === counted.amount
+    ? 'The events were skipped.'
+    : `The count had changed meanwhile. Events that were skipped: ${skipped.amount}.`
 }

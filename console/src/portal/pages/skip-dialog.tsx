@@ -32,7 +32,7 @@ export function SkipDialog(props: {
   const skipsAll = isResending || (isMillraceError(skip.error) && skip.error.details.reason === 'otherTypes')
   const action = useAction({
     async mutationFn() {
-      if (!skipsAll) await client.webhooks.seek(id, skip.data!.target)
+      if (!skipsAll) await skip.data!.run()
       await client.webhooks.resume(id, { skipWaiting: skipsAll })
     },
   })

@@ -157,7 +157,7 @@ export const actions: PageAction[] = [
   onWebhook(['skip', 'skip', 'waiting'], async ({ page, changes }) => {
     await choose(page, 'Skip events')
     await page.getByText('Events that will be skipped: 1.').waitFor()
-    return { press: inDialog(page, 'Skip'), done: 'The events were skipped.', times: changes('skipped') }
+    return { press: inDialog(page, 'Skip'), done: 'The events were skipped', times: changes('skipped') }
   }),
   onWebhook(['skip and resume', 'skip', 'waiting'], async ({ page, changes }) => {
     await button(page, 'Skip and resume').click()
