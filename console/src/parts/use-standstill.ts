@@ -1,5 +1,5 @@
 import type { Webhook } from '../api.ts'
-import { useIsPast } from './when.tsx'
+import { present, useIsPast } from './when.tsx'
 
 type Sender = Pick<Webhook, 'state' | 'suspended' | 'tenant' | 'agent'>
 
@@ -11,7 +11,7 @@ export function useStandstill(webhook: Sender): string | null {
 /** The same for a webhook that has just been read. @param hasEnded its agent's subscription has */
 export function standstillOf(
   { state, suspended, tenant, agent }: Sender,
-  hasEnded = Date.parse(agent?.expiresAt ?? '') <= Date.now(),
+  hasEnded = Date.parse(agent?.expiresAt ?? '') < present(),
 ): string | null {
   if (suspended) return `Nothing is sent until the tenant ${tenant} is resumed.`
   if (state !== 'active') return 'Nothing is sent until the webhook is resumed.'

@@ -21,7 +21,7 @@ function subscribe(listener: () => void): () => void {
   }
 }
 
-function present(): number {
+export function present(): number {
   // the timer was stopped, so `now` is old, and newer times would seem to be in the future
   if (timer === undefined && Date.now() - now >= tickMs) now = Date.now()
   return now
