@@ -7,7 +7,7 @@ import { localSpan } from '../../parts/local-span.ts'
 import { problemText } from '../../parts/states.tsx'
 import { closeIfOutdated, say } from '../../parts/toast.ts'
 import { useAction } from '../../parts/use-action.ts'
-import { useStandstill } from '../../parts/use-standstill.ts'
+import { standstillOf, useStandstill } from '../../parts/use-standstill.ts'
 import { usePlaceField } from './place-field.tsx'
 import { delayWords } from './resend-progress.tsx'
 
@@ -30,9 +30,14 @@ export function Replay({ webhook, close }: { webhook: Webhook; close: () => void
     gcTime: 0,
   })
   const { mutate, isPending, error } = useAction({
-    mutationFn: () => client.webhooks.seek(id, target!),
-    onSuccess() {
-      say(`The events are queued to be sent again. ${standstill ?? ''}`)
+    async mutationFn() {
+      // first, because a failure after the seek would ask for a second one
+      const stopped = standstillOf(await client.webhooks.get(id))
+      await client.webhooks.seek(id, target!)
+      return stopped
+    },
+    onSuccess(stopped) {
+      say(`The events are queued to be sent again. ${stopped ?? ''}`)
       close()
     },
     onError: closeIfOutdated(close),
