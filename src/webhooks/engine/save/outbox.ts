@@ -155,7 +155,7 @@ export class Outbox {
       answer,
       early: facts?.isEarly === true || undefined,
       endedAt: delivered ? this.#clock.now() : undefined,
-      pausedUntil: slowed && this.#clock.now() + slowed.pauseMs,
+      pausedUntil: slowed?.rate === null ? this.#clock.now() + slowed.pauseMs : undefined,
       ...slowed,
     })
   }

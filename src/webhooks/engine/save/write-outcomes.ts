@@ -89,7 +89,10 @@ export interface AttemptRow extends Partial<Slowed> {
   /** For the receipt of a success: when it ended by the monotonic clock, and how long before the flush that was. */
   endedAt?: number | undefined
   agoMs?: number
-  /** When its pause ends by the monotonic clock. The flush only reports the rest, or its delay would prolong the pause (W19). */
+  /**
+   * When its pause ends by the monotonic clock. The flush only reports the rest, or its delay would prolong the pause (W19).
+   * Not within a slowdown, whose own end bounds the pauses: there, it only caused more refusals.
+   */
   pausedUntil?: number | undefined
 }
 
