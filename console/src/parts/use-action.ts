@@ -18,7 +18,12 @@ addEventListener('keydown', ({ repeat }) => (isSecondClick = isKeyHeld = repeat)
 addEventListener('keyup', () => (isKeyHeld = false), first)
 
 /** A change at the server, and how it stands. */
-export type ActionState<Result, Input> = Omit<UseMutationResult<Result, Error, Input>, 'mutateAsync'>
+export interface ActionState<Result, Input> extends Omit<
+  UseMutationResult<Result, Error, Input>,
+  'mutate' | 'mutateAsync'
+> {
+  mutate: (input: Input, outcome?: { onSuccess(result: Result): void; onError(error: Error): void }) => void
+}
 
 /**
  * Everything that a page changes at the server goes through this. It fails at once if it can't be sent, and ignores a press
@@ -41,10 +46,11 @@ export function useAction<Result, Input = void>(
   })
   return {
     ...mutation,
-    mutate(...given) {
+    mutate(input, outcome) {
       if (isUnderWay.current || isSecondClick) return
       isUnderWay.current = true
-      mutation.mutate(...given)
+      // `mutate` would drop these if a poll has seen the change first, and has removed the button
+      mutation.mutateAsync(input).then(outcome?.onSuccess, (error: Error) => outcome?.onError(error))
     },
   }
 }
