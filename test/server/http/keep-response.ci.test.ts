@@ -114,6 +114,20 @@ it.for(Object.keys(keptCases).filter((route) => keptCases[route as RouteName]))(
   },
 )
 
+it("H1: a repeat doesn't undo somebody's later change", async () => {
+  const { id } = await client.webhooks.create({ stream: 's', url })
+  const [save, pause] = [
+    repeatable('PATCH', `/v1/webhooks/${id}`),
+    repeatable('POST', `/v1/webhooks/${id}/pause`),
+  ]
+  const mine = async () => [(await save({ body: { url: `${url}/mine` } })).status, (await pause()).status]
+  expect(await mine()).toEqual([200, 200])
+  await client.webhooks.update(id, { url: `${url}/theirs` })
+  await client.webhooks.resume(id)
+  expect(await mine()).toEqual([200, 200])
+  expect(await client.webhooks.get(id)).toMatchObject({ url: `${url}/theirs`, state: 'active' })
+})
+
 it('without a key, a request acts again, and uses no receipt', async () => {
   const test = repeatable('POST', `${await newWebhook()}/test`, null)
   spy.statements.length = 0
@@ -228,6 +242,8 @@ it("H2: a customer's repeat needs its rights, also for a webhook that it has del
 
 it.for([
   'POST /v1/webhooks/:id/test',
+  'PATCH /v1/webhooks/:id',
+  'PUT /v1/tenants/:tenant',
   'PATCH /v1/queues/:queue/messages/:id',
   'POST /v1/tenants/:tenant/revoke-links',
 ])('H2: the response of %s is encrypted, and erased with its tenant', async (route) => {

@@ -18,6 +18,7 @@ export const consumerRoutes = {
     shows: 'own data',
     wakes: 'queue targets',
     repeat: 'no effect',
+    keepsResponse: true,
     body: named('SaveOffsetBody'),
     answers: ok(named('Offset')),
   },

@@ -24,6 +24,7 @@ export const eventTypeRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     body: named('EventTypeInput'),
     optional: true,
     answers: ok(named('EventType')),

@@ -28,6 +28,7 @@ export const keyRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     query: byUser,
     body: keyChangeBody,
     answers: ok(named('Key')),

@@ -57,7 +57,7 @@ export interface Route {
   repeat?: 'replays' | 'replays offsets' | 'no effect' | 'acts again'
   /**
    * For `no effect` and `acts again`: with an `Idempotency-Key`, a repeat gets the first response, and the handler doesn't run. Set it
-   * if a page calls the route, and a repeat would do more, or report that there was nothing to do.
+   * if a page changes something through the route: a repeat could do more, undo somebody's later change, or find nothing to do.
    */
   keepsResponse?: true
   /** Query parameters. Under `/v1`, all others are refused. */

@@ -16,6 +16,7 @@ export const sourceRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     body: named('SourceInput'),
     answers: ok(named('Source')),
   },

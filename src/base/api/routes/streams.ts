@@ -25,6 +25,7 @@ export const streamRoutes = {
     callers: ['keys'],
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     body: named('RetentionBody'),
     answers: ok(named('Retention')),
   },

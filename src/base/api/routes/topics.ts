@@ -33,6 +33,7 @@ export const topicRoutes = {
     callers: ['keys'],
     wakes: 'nothing',
     repeat: 'no effect',
+    keepsResponse: true,
     answers: { 200: object({ topic: text, queue: text }), 201: object({ topic: text, queue: text }) },
   },
   'DELETE /v1/topics/:topic/queues/:queue': {

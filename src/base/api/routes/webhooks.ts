@@ -55,6 +55,7 @@ export const webhookRoutes = {
     shows: 'own webhook',
     wakes: 'all work',
     repeat: 'no effect',
+    keepsResponse: true,
     query: byUser,
     body: named('WebhookChange'),
     answers: ok(named('Webhook')),

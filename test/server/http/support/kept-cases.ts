@@ -52,12 +52,23 @@ const failures: Case = async (client, name, db) => {
 
 const tenant: Case = async (client, name) => (await client.tenants.put(name, { description: name }), {})
 
+const timing = { target: { kind: 'queue', name: 'reports' }, cron: '@yearly', data: 1 } as const
+const schedule: Case = async (client, name) => (await client.schedules.put(name, timing), {})
+
+const key: Case = async (client, name) => ({
+  id: (await client.keys.create({ name, tenant: name, streams: [name], scopes: ['read'] })).id,
+})
+
 const having =
   (prepare: Case, more: Prepared): Case =>
   async (...given) => ({ ...(await prepare(...given)), ...more })
 
 /** A request to each route with `keepsResponse`. Null: it needs an app that declares a consumer. */
 export const keptCases: Partial<Record<RouteName, Case | null>> = {
+  'PATCH /v1/webhooks/:id': having(webhook, { body: { description: 'changed' } }),
+  'POST /v1/webhooks/:id/pause': webhook,
+  'POST /v1/webhooks/:id/resume': webhook,
+  'POST /v1/webhooks/:id/stop-resend': webhook,
   'POST /v1/webhooks/:id/test': webhook,
   'POST /v1/webhooks/:id/challenge': webhook,
   'POST /v1/webhooks/:id/retry': delivery,
@@ -70,13 +81,20 @@ export const keptCases: Partial<Record<RouteName, Case | null>> = {
   'POST /v1/streams/:stream/consumers/:consumer/rebuild': null,
   'POST /v1/streams/:stream/consumers/:consumer/retry': null,
   'POST /v1/streams/:stream/consumers/:consumer/seek': having(consumer, { body: { offset: 0 } }),
+  'PUT /v1/streams/:stream/consumers/:consumer': async (...given) => ({
+    body: { offset: (await event(...given)).offset },
+  }),
   'DELETE /v1/streams/:stream/consumers/:consumer': consumer,
+  'PATCH /v1/streams/:stream': having(event, { body: { retention: { count: 10 } } }),
+  'PUT /v1/streams/:stream/agents': event,
+  'DELETE /v1/streams/:stream/agents': event,
   'DELETE /v1/streams/:stream/events': async (...given) => ({
     query: `through=${(await event(...given)).offset}`,
   }),
   'POST /v1/streams/:stream/erase': async (...given) => ({
     body: { offsets: [(await event(...given)).offset] },
   }),
+  'PUT /v1/streams/:stream/types/:type': async () => ({ body: { description: 'changed' } }),
   'DELETE /v1/streams/:stream/types/:type': async (client, name) => (
     await client.eventTypes.set(name, name, {}),
     {}
@@ -88,18 +106,24 @@ export const keptCases: Partial<Record<RouteName, Case | null>> = {
   'POST /v1/jobs/:job/failures/retry': failures,
   'POST /v1/jobs/:job/failures/cancel': failures,
   'POST /v1/jobs/:job/runs/:run/cancel': async (...given) => ({ run: await startRun(...given) }),
+  'PUT /v1/tenants/:tenant': having(tenant, { body: { description: 'changed' } }),
+  'POST /v1/tenants/:tenant/suspend': tenant,
+  'POST /v1/tenants/:tenant/resume': tenant,
   'POST /v1/tenants/:tenant/revoke-links': tenant,
   'DELETE /v1/tenants/:tenant': tenant,
-  'DELETE /v1/keys/:id': async (client, name) => ({
-    id: (await client.keys.create({ name, scopes: ['read'] })).id,
+  'PATCH /v1/keys/:id': having(key, { body: { scopes: ['read', 'manage'] } }),
+  'DELETE /v1/keys/:id': key,
+  'PUT /v1/schedules/:name': async () => ({ body: timing }),
+  'POST /v1/schedules/:name/pause': schedule,
+  'POST /v1/schedules/:name/resume': schedule,
+  'DELETE /v1/schedules/:name': schedule,
+  'PUT /v1/sources/:name': async (_client, name) => ({
+    body: { stream: name, provider: 'github', secret: 'a-secret-of-the-provider' },
   }),
-  async 'DELETE /v1/schedules/:name'(client, name) {
-    await client.schedules.put(name, { target: { kind: 'queue', name }, cron: '@yearly', data: 1 })
-    return {}
-  },
   async 'DELETE /v1/sources/:name'(client, name) {
     await client.sources.put(name, { stream: name, provider: 'github', secret: 'a-secret-of-the-provider' })
     return {}
   },
+  'PUT /v1/topics/:topic/queues/:queue': async () => ({}),
   'DELETE /v1/topics/:topic/queues/:queue': async (client, name) => (await client.topic(name).bind(name), {}),
 }
