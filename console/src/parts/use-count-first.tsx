@@ -42,7 +42,8 @@ export function useCountFirst<Input = void>(deletion: Deletion<Input>): CountFir
       else await deletion.run(input)
       setOpen(mustAsk)
     },
-    onError: (error) => (deletion.hasForm && hasCode(error, 'INVALID_INPUT')) || sayProblem(error),
+    onError: (error) =>
+      deletion.hasForm && hasCode(error, 'INVALID_INPUT') ? setOpen(false) : sayProblem(error),
   })
   const amount = asked ? amountText(asked.counted, deletion.unit) : ''
   const question = asked && deletion.ask(amount, asked.input)

@@ -1,3 +1,4 @@
+import { MillraceError } from 'millrace/errors'
 import { useCallback, useEffect, useEffectEvent, useRef, useState } from 'react'
 
 /** A form that changes something which others can change too. */
@@ -7,13 +8,20 @@ export interface Edits<Subject, Values> {
   /** For an element around the fields, or among them. With the key, they begin anew after {@link restart}. */
   ref: (element: Element | null) => void
   key: number
-  /** The values that the user has changed. Send only these. */
+  /**
+   * The values that the user has changed. Send only these.
+   *
+   * @throws INVALID_INPUT, once, if somebody else has given one of them another value
+   */
   changesOf(given: FormData): Partial<Values>
+  /** The same values, to show them. */
+  previewOf(given: FormData): Partial<Values>
   /** Call it with what was saved. */
   restart(saved: Subject): void
 }
 
 /**
+ * @param subject as the page last got it. Conflicts are found in its properties that have the names of the form's values.
  * @param read the values of the form's fields; it may throw for what the user has typed
  * @param watched what the form shows of its subject. If somebody else changes that, a form without edits follows.
  */
@@ -24,6 +32,8 @@ export function useEdits<Subject, Values extends object>(
 ): Edits<Subject, Values> {
   const [{ shown, key }, begin] = useState({ shown: subject, key: 0 })
   const start = useRef<{ form: HTMLFormElement; fields: FormData }>(null)
+  // the user has been warned of this one, or has saved over it
+  const overruled = useRef(subject)
   // a restart replaces the field in which somebody has pressed Enter
   const focused = useRef<string>(null)
   const ref = useCallback((element: Element | null) => {
@@ -37,6 +47,7 @@ export function useEdits<Subject, Values extends object>(
   function restart(saved: Subject): void {
     const { activeElement } = document
     focused.current = start.current?.form.contains(activeElement) ? activeElement!.getAttribute('name') : null
+    overruled.current = subject
     begin((earlier) => ({ shown: saved, key: earlier.key + 1 }))
   }
   const follow = useEffectEvent((stored: string | undefined) => {
@@ -46,19 +57,39 @@ export function useEdits<Subject, Values extends object>(
   })
   const stored = JSON.stringify(watched?.(subject))
   useEffect(() => follow(stored), [stored])
+  function previewOf(given: FormData): Partial<Values> {
+    const before = read(start.current!.fields)
+    const changed = Object.entries(read(given)).filter(
+      ([name, value]) => !isSame(value, before[name as keyof Values]),
+    )
+    return Object.fromEntries(changed) as Partial<Values>
+  }
   return {
     shown,
     ref,
     key,
     changesOf(given) {
-      const before = read(start.current!.fields)
-      const changed = Object.entries(read(given)).filter(
-        ([name, value]) => !isSame(value, before[name as keyof Values]),
+      const changes = previewOf(given)
+      const hasConflict = Object.keys(changes).some((name) =>
+        [shown, overruled.current, changes].every(
+          (known) => !isSame(valueOf(known, name), valueOf(subject, name)),
+        ),
       )
-      return Object.fromEntries(changed) as Partial<Values>
+      if (!hasConflict) return changes
+      overruled.current = subject
+      throw new MillraceError(
+        'INVALID_INPUT',
+        'Not saved: a setting that you have edited was changed in the meantime. Save again to apply your change anyway.',
+        { details: { reason: 'changedMeanwhile' } },
+      )
     },
+    previewOf,
     restart,
   }
+}
+
+function valueOf(subject: unknown, name: string): unknown {
+  return (subject as Record<string, unknown> | null | undefined)?.[name] ?? null
 }
 
 function isSame(one: unknown, other: unknown): boolean {

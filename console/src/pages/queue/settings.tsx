@@ -29,7 +29,7 @@ const fields = [
 /** Where the messages of a queue are sent, and how many at once. */
 export function Settings({ stats }: { stats: QueueStats }) {
   const may = useMay()
-  const { shown, key, ref, changesOf, restart } = useEdits(stats, valuesOf)
+  const { shown, key, ref, changesOf, restart } = useEdits(withTarget(stats), valuesOf)
   const { target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = shown
   const [made, setMade] = useState<{ secret: string; publicKey?: string }>()
   const { mutate, isPending, error } = useAction({
@@ -38,7 +38,7 @@ export function Settings({ stats }: { stats: QueueStats }) {
       return queue.configure(changeOf(changesOf(given), await queue.stats()))
     },
     onSuccess({ secret, publicKey, ...saved }) {
-      restart({ ...stats, ...saved })
+      restart(withTarget({ ...stats, ...saved }))
       if (secret !== undefined) setMade({ secret, publicKey })
       say('Saved.')
     },
@@ -166,6 +166,11 @@ function changeOf({ url, timeoutMs, ...limits }: Partial<ReturnType<typeof value
   url ??= now.target?.url
   if (url === undefined) throw invalidInput('target.timeoutMs', 'needs a target, and the queue has none now')
   return { ...change, target: { url, timeoutMs: timeoutMs ?? now.target?.timeoutMs ?? defaultTimeoutMs } }
+}
+
+/** The form has a value for each part of the target. */
+function withTarget(stats: QueueStats): QueueStats & { url: string; timeoutMs: number } {
+  return { ...stats, url: stats.target?.url ?? '', timeoutMs: stats.target?.timeoutMs ?? defaultTimeoutMs }
 }
 
 function valuesOf(given: FormData) {

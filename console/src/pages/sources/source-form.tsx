@@ -26,14 +26,14 @@ export function SourceForm({
   const of = editing === 'new' ? null : editing
   return (
     <Dialog opened={editing !== null} onClose={close} title={of?.name ?? 'Add a source'} size="lg">
-      <Fields key={of?.name} of={of} close={close} />
+      <Fields key={of?.name} source={of} close={close} />
     </Dialog>
   )
 }
 
-function Fields({ of, close }: { of: Source | null; close: () => void }): ReactNode {
+function Fields({ source, close }: { source: Source | null; close: () => void }): ReactNode {
+  const { shown: of, ref, changesOf } = useEdits(source, readSettings)
   const [provider, setProvider] = useState<string | null>(of?.provider ?? 'stripe')
-  const { ref, changesOf } = useEdits(of, readSettings)
   const add = useAddition()
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {

@@ -25,6 +25,7 @@ export function SourcesPage(): ReactNode {
     getNextPageParam: ({ next }) => next ?? undefined,
   })
   const found = stillTrue(sources)?.pages.flatMap((page) => page.sources) ?? []
+  const newest = found.find(({ name }) => editing !== 'new' && name === editing?.name)
   const add = mayChange && stillTrue(sources) !== undefined && (
     <Button leftSection={<IconPlus size={15} />} onClick={() => setEditing('new')}>
       Add source
@@ -54,7 +55,7 @@ export function SourcesPage(): ReactNode {
         ))}
       </div>
       <More query={sources} />
-      <SourceForm editing={editing} close={() => setEditing(null)} />
+      <SourceForm editing={newest ?? editing} close={() => setEditing(null)} />
     </Page>
   )
 }

@@ -20,10 +20,10 @@ const mostAgeMs = 100 * 365.25 * 86_400_000
 /** Changes how long a stream keeps its events. If that deletes some, it first says how many. */
 export function RetentionForm({ stream, retention }: { stream: string; retention: Retention }): ReactNode {
   const { mayManage } = useStreamRights(stream)
-  const { shown, ref, key, changesOf, restart } = useEdits(retention, readRetention, (all) => all)
+  const { shown, ref, key, changesOf, previewOf, restart } = useEdits(retention, readRetention, (all) => all)
   const { start, isPending, refusal, dialog } = useCountFirst({
     count: (given: FormData) => countExpiring(stream, checked(changesOf(given))),
-    ask: (events, given) => question(events, retention, changesOf(given)),
+    ask: (events, given) => question(events, retention, previewOf(given)),
     async run(given) {
       restart(await client.stream(stream).configure(changesOf(given)))
       say('Saved.')

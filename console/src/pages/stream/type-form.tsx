@@ -30,9 +30,9 @@ export function TypeForm(props: { stream: string; of: EventType | 'new' | undefi
 }
 
 function Fields(props: { stream: string; of: EventType | undefined; close: () => void }) {
-  const { stream, of, close } = props
+  const { stream, close } = props
   const { mayDescribe } = useStreamRights(stream)
-  const { ref, changesOf } = useEdits(of, readType)
+  const { shown: of, ref, changesOf } = useEdits(props.of, readType)
   const add = useAddition()
   const { mutate, isPending, error } = useAction({
     async mutationFn(given: FormData) {

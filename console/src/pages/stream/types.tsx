@@ -22,6 +22,7 @@ export function Types({ stream }: { stream: string }) {
     queryKey: ['stream', stream, 'types'],
     queryFn: ({ signal }) => client.eventTypes.list(stream, { signal }),
   })
+  const newest = types.data?.find(({ type }) => edited !== 'new' && type === edited?.type)
   const add = mayDescribe && (
     <Button variant="default" leftSection={<IconPlus size={15} />} onClick={() => edit('new')}>
       Describe a type
@@ -43,7 +44,7 @@ export function Types({ stream }: { stream: string }) {
           }
         </Answer>
       </Panel>
-      <TypeForm stream={stream} of={edited} close={() => edit(undefined)} />
+      <TypeForm stream={stream} of={newest ?? edited} close={() => edit(undefined)} />
     </>
   )
 }

@@ -9,7 +9,7 @@ import type { NoticeProps } from './notice.tsx'
 import { whyNotLoaded } from './states.tsx'
 
 /** What a refusal means for one action, by its code. */
-type Reasons = Partial<Record<string, string>>
+export type Reasons = Partial<Record<string, string>>
 
 /** Why a form or a dialog has failed. An expired link has its own notice. */
 export function Problem({ error, reasons }: { error: Error | null; reasons?: Reasons }): ReactNode {
@@ -40,6 +40,7 @@ function problemText(t: Texts, words: ProblemTexts, error: Error, reasons: Reaso
   const { code, details } = error
   const field = String(details.field)
   if (details.reason === 'origin') return words.credentialsAgain
+  if (details.reason === 'changedMeanwhile') return words.changedMeanwhile
   if (details.reason === 'otherTypes') return words.otherTypes
   if (details.maxWebhooks !== undefined) return `${t.limit.reached}. ${t.limit.ask}`
   if (code === 'CONFLICT' && field === 'format') return words.formatElsewhere

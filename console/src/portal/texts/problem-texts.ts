@@ -2,6 +2,8 @@ import { useTexts } from './texts.ts'
 
 const en = {
   unanswered: 'The server did not answer, so this may not have been done. It is safe to try again.',
+  changedMeanwhile:
+    'Not saved: a setting that you have edited was changed in the meantime. Save again to apply your change anyway.',
   notAllowed: 'This link doesn’t allow that.',
   deliveryChanged: 'Nothing was done, because the state of this event has changed in the meantime.',
   badUrl: 'Enter a public address that begins with https://',
@@ -34,6 +36,8 @@ const others: Partial<Record<string, ProblemTexts>> = {
   de: {
     unanswered:
       'Der Server hat nicht geantwortet, daher wurde dies vielleicht nicht ausgeführt. Sie können es gefahrlos noch einmal versuchen.',
+    changedMeanwhile:
+      'Nicht gespeichert: Eine Einstellung, die Sie bearbeitet haben, wurde inzwischen geändert. Speichern Sie erneut, um Ihre Änderung trotzdem zu übernehmen.',
     notAllowed: 'Dieser Link erlaubt das nicht.',
     deliveryChanged:
       'Es wurde nichts getan, weil sich der Zustand dieses Ereignisses inzwischen geändert hat.',
@@ -64,6 +68,8 @@ const others: Partial<Record<string, ProblemTexts>> = {
   es: {
     unanswered:
       'El servidor no respondió, así que puede que esto no se haya hecho. Puedes volver a intentarlo sin riesgo.',
+    changedMeanwhile:
+      'No se ha guardado: un ajuste que has editado ha cambiado entretanto. Vuelve a guardar para aplicar tu cambio de todos modos.',
     notAllowed: 'Este enlace no lo permite.',
     deliveryChanged: 'No se ha hecho nada, porque el estado de este evento ha cambiado entretanto.',
     badUrl: 'Escribe una dirección pública que empiece por https://',
@@ -93,6 +99,8 @@ const others: Partial<Record<string, ProblemTexts>> = {
   fr: {
     unanswered:
       'Le serveur n’a pas répondu, cette action n’a donc peut-être pas été effectuée. Vous pouvez réessayer sans risque.',
+    changedMeanwhile:
+      'Non enregistré : un réglage que vous avez modifié a changé entre-temps. Enregistrez à nouveau pour appliquer quand même votre modification.',
     notAllowed: 'Ce lien ne le permet pas.',
     deliveryChanged: 'Rien n’a été fait, car l’état de cet événement a changé entre-temps.',
     badUrl: 'Saisissez une adresse publique qui commence par https://',
