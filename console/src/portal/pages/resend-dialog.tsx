@@ -7,7 +7,7 @@ import { useAccess, type Endpoint } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
-import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
+import { hoursAgo, PeriodFields } from '../parts/period.tsx'
 import { Problem } from '../parts/problem.tsx'
 import type { Texts } from '../texts/en.ts'
 import { useEndpointTexts } from '../texts/endpoint-texts.ts'
@@ -15,6 +15,17 @@ import { useTexts } from '../texts/texts.ts'
 import { useAction } from '../../parts/use-action.ts'
 
 type Estimate = Awaited<ReturnType<typeof estimate>>
+
+interface Start {
+  since?: Date | undefined
+  /** Of a preset. */
+  hours?: number | undefined
+}
+
+/** By endpoint, the resend that may have started, although no answer has said so. */
+const unanswered = new Map<string, Start>()
+/** As long as `pageFetch` knows a repeat. */
+const repeatMs = 10 * 60_000
 
 /** Sends all events since a time again, and first says what that costs. */
 export function ResendDialog(props: {
@@ -27,8 +38,9 @@ export function ResendDialog(props: {
   const t = useTexts()
   const words = useEndpointTexts()
   const { client } = useAccess()
-  const [period, setPeriod] = useState<Period>(() => ({ since: hoursAgo(1) }))
-  const { since } = period
+  const [start, setStart] = useState(() => orUnanswered(id, { since: hoursAgo(1), hours: 1 }))
+  const { since } = start
+  const ofCount = { SERVER_UNREACHABLE: t.noAnswer, DATABASE_UNAVAILABLE: t.noAnswer }
   const cost = useQuery({
     queryKey: ['resend', id, since],
     queryFn: ({ signal }) => estimate(client, id, since!, signal),
@@ -38,24 +50,28 @@ export function ResendDialog(props: {
     gcTime: 0,
   })
   const action = useAction({
-    mutationFn: () => resend(client, id, since!),
+    mutationFn: () => resend(client, id, start),
   })
   return (
     <Dialog
       title={t.resend}
       confirm={t.sendAgain}
       action={action}
+      reasons={unanswered.has(id) ? undefined : ofCount}
       isLoading={cost.isLoading}
       onDone={(sent) =>
         tell({ title: isEmpty(sent) ? t.recovery.none : t.recovery.queued(amountOf(t, endpoint, sent)) })
       }
       onClose={onClose}
     >
-      <PeriodFields value={period} onChange={setPeriod} />
+      <PeriodFields
+        value={{ since }}
+        onChange={(period, hours) => setStart(orUnanswered(id, { ...period, hours }))}
+      />
       <div aria-live="polite">
         {cost.isLoading && <p>{words.resend.counting}</p>}
         {cost.data && <Cost endpoint={endpoint} since={since!} cost={cost.data} />}
-        <Problem error={cost.error} reasons={{ SERVER_UNREACHABLE: t.noAnswer }} />
+        <Problem error={cost.error} reasons={ofCount} />
       </div>
       <p className={fields.help}>{words.resendHelp}</p>
     </Dialog>
@@ -87,10 +103,23 @@ function estimate({ webhooks }: Client, id: string, time: Date, signal?: AbortSi
   return webhooks.seek(id, { time, direction: 'back', skipRetries: false, dryRun: true }, { signal })
 }
 
+/** The same preset has to give the same time again, or the server wouldn't know the repeat. */
+function orUnanswered(id: string, start: Start): Start {
+  const earlier = unanswered.get(id)
+  return start.hours !== undefined && earlier?.hours === start.hours ? earlier : start
+}
+
 /** Counts again, because the dialog may have been open for long. */
-async function resend(client: Client, id: string, time: Date): Promise<Estimate> {
+async function resend(client: Client, id: string, start: Start): Promise<Estimate> {
+  const time = start.since!
   const cost = await estimate(client, id, time)
-  if (!isEmpty(cost)) await client.webhooks.seek(id, { time, direction: 'back', skipRetries: false })
+  if (!isEmpty(cost)) {
+    const sent = { ...start }
+    unanswered.set(id, sent)
+    setTimeout(() => unanswered.get(id) === sent && unanswered.delete(id), repeatMs)
+    await client.webhooks.seek(id, { time, direction: 'back', skipRetries: false })
+  }
+  unanswered.delete(id)
   return cost
 }
 

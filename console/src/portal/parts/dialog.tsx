@@ -4,7 +4,7 @@ import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
 import css from './dialog.module.css'
 import { ExpiredNotice } from './expired.tsx'
-import { Problem } from './problem.tsx'
+import { Problem, type Reasons } from './problem.tsx'
 
 /** Asks before something is done. It closes when the action has worked, and says why when that fails. */
 export function Dialog<Result>(props: {
@@ -12,6 +12,7 @@ export function Dialog<Result>(props: {
   confirm: string
   danger?: boolean
   action: ActionState<Result, void>
+  reasons?: Reasons | undefined
   /** It can't be confirmed yet. */
   isLoading?: boolean
   /** It has worked and closed. Screen readers ignore what the page says while it is open. */
@@ -20,7 +21,17 @@ export function Dialog<Result>(props: {
   onClose: () => void
   children: ReactNode
 }) {
-  const { title, confirm, danger = false, action, isLoading = false, onDone, onClose, children } = props
+  const {
+    title,
+    confirm,
+    danger = false,
+    action,
+    reasons,
+    isLoading = false,
+    onDone,
+    onClose,
+    children,
+  } = props
   const t = useTexts()
   const dialog = useRef<HTMLDialogElement>(null)
   const titleId = useId()
@@ -52,7 +63,7 @@ export function Dialog<Result>(props: {
         }}
       >
         {children}
-        <Problem error={error} />
+        <Problem error={error} reasons={reasons} />
         <ExpiredNotice />
         <div className={css.actions}>
           {/* closing wouldn't stop it */}

@@ -23,7 +23,8 @@ export function hoursAgo(hours: number): Date {
  */
 export function PeriodFields(props: {
   value: Period
-  onChange: (period: Period) => void
+  /** @param hours of a preset */
+  onChange: (period: Period, hours?: number) => void
   isFilter?: boolean
 }): ReactNode {
   const { value, onChange, isFilter = false } = props
@@ -53,7 +54,9 @@ export function PeriodFields(props: {
         value={choice}
         onChange={(chosen) => {
           setChoice(chosen)
-          onChange(Number(chosen) > 0 ? { since: hoursAgo(Number(chosen)) } : {})
+          const hours = Number(chosen)
+          if (hours > 0) onChange({ since: hoursAgo(hours) }, hours)
+          else onChange({})
         }}
       >
         {isFilter && <option value="">{t.anyTime}</option>}

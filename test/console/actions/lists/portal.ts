@@ -216,6 +216,7 @@ export const actions: PageAction[] = [
       page,
       press,
       done: page.getByText('Events queued for sending: 1.'),
+      unsent: page.getByRole('dialog').getByText('The server is not responding').first(),
       times: changes('resent'),
       ...others,
     }

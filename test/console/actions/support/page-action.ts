@@ -20,6 +20,8 @@ export interface Arranged {
   done: Locator
   /** What a form says beside a field if it refuses. Other refusals are alerts. */
   refused?: Locator
+  /** What it says offline, if it has to read before it sends anything. */
+  unsent?: Locator
   /** How often it has happened, as the server has it. */
   times(): Promise<number>
   /** Somebody else changes the subject, or takes the name of what is to be added. Returns the assertion that their change stands. */

@@ -18,11 +18,11 @@ export function trialsOf({ nobodyCan }: PageAction): string[] {
 
 /** The bad days of an action. */
 export const trials: Record<string, (action: Arranged) => Promise<void>> = {
-  async 'offline, and then cancelled'({ page, press, done, times }) {
+  async 'offline, and then cancelled'({ page, press, done, times, unsent = noAnswer(page) }) {
     await page.context().setOffline(true)
     try {
       await press.click()
-      await noAnswer(page).waitFor()
+      await unsent.waitFor()
       const cancel = button(page.getByRole('dialog'), 'Cancel')
       if (await cancel.isVisible()) await cancel.click()
     } finally {
@@ -67,6 +67,8 @@ export const trials: Record<string, (action: Arranged) => Promise<void>> = {
     await done.first().waitFor()
     await settled(page)
     await expect.poll(times, patiently).toBe(1)
+    // sooner than a toast ends by itself
+    await noAnswer(page).waitFor({ state: 'hidden', timeout: 4_000 })
   },
 
   [changed]: (action) => afterOthers(action, action.othersChange),
