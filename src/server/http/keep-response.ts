@@ -2,6 +2,7 @@
 // reserved before the handler runs, and gets the response afterwards. If the server dies in between, nobody knows what has
 // happened, so a repeat is refused: the action happens at most once.
 import { sql, type SQL } from 'drizzle-orm'
+import { keyChangeBody } from '../../base/api/bodies.ts'
 import type { Route } from '../../base/api/routes/route.ts'
 import { forLog } from '../../base/errors/bare-error.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
@@ -52,7 +53,7 @@ export async function keepResponse<Result extends Handled>(
   for (let pauseMs = 25; !signal.aborted; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
     const receipt = await findReceipt(options.db, key.id)
     if (receipt === undefined) {
-      const first = runFirst(key, tenantOf(c, route, options.db), options, handle)
+      const first = runFirst(key, await tenantOf(c, route, options.db), options, handle)
       executionOf(c.hono)?.waitUntil(first.catch(() => {}))
       const result = await first
       if (result !== undefined) return result
@@ -98,7 +99,7 @@ async function runFirst<Result extends Handled>(
 }
 
 /** An SQL expression for the tenant with which the receipt is erased, because the response can have its data. */
-function tenantOf({ caller, req }: RouteContext, { shows }: Route, { tables }: Db): SQL {
+async function tenantOf({ caller, req }: RouteContext, { shows, body }: Route, { tables }: Db): Promise<SQL> {
   // the receipt of a tenant's erasure has to outlast it, and only has counts
   const named = caller.grant.tenant?.name ?? (req.method === 'DELETE' ? undefined : req.param('tenant'))
   const id = req.param('id') ?? ''
@@ -107,7 +108,17 @@ function tenantOf({ caller, req }: RouteContext, { shows }: Route, { tables }: D
     return sql`(select w.tenant from ${tables.webhooks} w where w.id = ${id}::text)`
   if (req.param('queue') !== undefined && /^\d{1,16}$/.test(id))
     return sql`(select nullif(m.tenant, ''::text) from ${tables.messages} m where m.id = ${id}::bigint)`
-  return sql`null::text`
+  if (body === keyChangeBody) return sql`(select k.tenant from ${tables.apiKeys} k where k.id = ${id}::text)`
+  // a source names it in the body, which the handler checks
+  const given =
+    req.method === 'PUT'
+      ? await req.raw
+          .clone()
+          .json()
+          .catch(() => null)
+      : null
+  const { tenant } = (given ?? {}) as { tenant?: unknown }
+  return sql`${typeof tenant === 'string' && !tenant.includes('\0') ? tenant : null}::text`
 }
 
 function replay({ status, body }: KeptResponse): Response {

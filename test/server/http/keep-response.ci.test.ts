@@ -244,6 +244,8 @@ it.for([
   'POST /v1/webhooks/:id/test',
   'PATCH /v1/webhooks/:id',
   'PUT /v1/tenants/:tenant',
+  'PATCH /v1/keys/:id',
+  'PUT /v1/sources/:name',
   'PATCH /v1/queues/:queue/messages/:id',
   'POST /v1/tenants/:tenant/revoke-links',
 ])('H2: the response of %s is encrypted, and erased with its tenant', async (route) => {

@@ -118,7 +118,7 @@ export const keptCases: Partial<Record<RouteName, Case | null>> = {
   'POST /v1/schedules/:name/resume': schedule,
   'DELETE /v1/schedules/:name': schedule,
   'PUT /v1/sources/:name': async (_client, name) => ({
-    body: { stream: name, provider: 'github', secret: 'a-secret-of-the-provider' },
+    body: { stream: name, tenant: name, provider: 'github', secret: 'a-secret-of-the-provider' },
   }),
   async 'DELETE /v1/sources/:name'(client, name) {
     await client.sources.put(name, { stream: name, provider: 'github', secret: 'a-secret-of-the-provider' })
