@@ -1,6 +1,9 @@
 import { hasCode } from '../api.ts'
 import { problemText } from './states.tsx'
 
+/** The id of the toast that says that something may not have been done. */
+const inDoubt = 'in-doubt'
+
 /** Says that something was done. */
 export function say(message: string): void {
   void show({ message, color: 'river' })
@@ -8,7 +11,8 @@ export function say(message: string): void {
 
 /** Says what went wrong, in the server's words. */
 export function sayProblem(error: unknown): void {
-  void show({ message: problemText(error), color: 'red', autoClose: 8_000 })
+  const id = hasCode(error, 'SERVER_UNREACHABLE') ? inDoubt : undefined
+  void show({ id, message: problemText(error), color: 'red', autoClose: 8_000 })
 }
 
 /**
@@ -23,8 +27,14 @@ export function closeIfOutdated(close: () => void): (error: unknown) => void {
   }
 }
 
-/** `Toasts` has loaded the code, and shows it. */
-async function show(toast: { message: string; color: string; autoClose?: number }): Promise<void> {
+/** `Toasts` has loaded the code, and shows it. A newer outcome ends the doubt. */
+async function show(toast: {
+  id?: string | undefined
+  message: string
+  color: string
+  autoClose?: number
+}): Promise<void> {
   const { notifications } = await import('./notifications.ts')
+  notifications.hide(inDoubt)
   notifications.show({ ...toast, withBorder: true, closeButtonProps: { 'aria-label': 'Close' } })
 }
