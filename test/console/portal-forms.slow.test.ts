@@ -41,6 +41,17 @@ function refreshUntil(page: Page, text: string, count = 1): Promise<void> {
   return expect.poll(() => refresh().then(() => page.getByText(text).count())).toBe(count)
 }
 
+/** The server handles the next such request, but the page never learns of it. */
+async function loseResponse(page: Page, action: string): Promise<void> {
+  let isLost = false
+  await page.route(`**/${action}*`, async (route) => {
+    if (isLost || route.request().postData()?.includes('dryRun')) return route.fallback()
+    isLost = true
+    await route.fetch()
+    await route.abort()
+  })
+}
+
 describe.skipIf(!hasBrowser)('a portal that says what is true', { timeout }, () => {
   useConsole((started) => void (site = started))
 
@@ -159,6 +170,69 @@ describe.skipIf(!hasBrowser)('a portal that says what is true', { timeout }, () 
     await page.getByRole('heading', { name: 'Webhooks' }).waitFor()
     await expectReadable(page)
     expectClean(page)
+  })
+
+  it("warns once before it saves over a colleague's change of the same field", async () => {
+    const { webhooks } = site.client
+    const [id, url] = [await create('both'), `${site.world.receiver.url}/both`]
+    const page = await open('both', `endpoints/${id}/settings`)
+    await page.getByLabel('Endpoint URL').fill(`${url}/mine`)
+    await webhooks.update(id, { url: `${url}/theirs` })
+    await refreshUntil(page, '/theirs')
+    await button(page, 'Save').click()
+    await page.getByRole('alert').getByText('was changed in the meantime').waitFor()
+    expect(await webhooks.get(id)).toMatchObject({ url: `${url}/theirs` })
+    await expectReadable(page)
+    await button(page, 'Save').click()
+    await refreshUntil(page, '/mine')
+    // the same value, and another field, are no conflict
+    await page.getByLabel('Endpoint URL').fill(`${url}/ours`)
+    await webhooks.update(id, { url: `${url}/ours`, description: 'Theirs' })
+    await refreshUntil(page, '/ours')
+    await button(page, 'Save').click()
+    await page.getByText('Saved').first().waitFor()
+    expect(await page.getByText('in the meantime').count()).toBe(0)
+    expect(await webhooks.get(id)).toMatchObject({ url: `${url}/ours`, description: 'Theirs' })
+  })
+
+  it('resends once if the dialog is opened again after a lost response', async () => {
+    const { webhooks } = site.client
+    const id = await create('again')
+    await site.client.stream('again').publish({ type: 'a', tenant: 'again', data: 1 })
+    const caughtUp = () => expect.poll(() => webhooks.get(id)).toMatchObject({ unread: 0 })
+    await caughtUp()
+    const page = await open('again', `endpoints/${id}`)
+    await loseResponse(page, 'seek')
+    const dialog = page.getByRole('dialog')
+    const resend = async (): Promise<void> => {
+      await button(page, 'Resend events').click()
+      await button(dialog, 'Send again').click()
+    }
+    const resends = async () => (await webhooks.history(id)).filter(({ fields }) => fields.includes('resent'))
+    await resend()
+    await dialog.getByText('may not have been done').waitFor()
+    await button(dialog, 'Cancel').click()
+    for (const times of [1, 2]) {
+      await caughtUp()
+      await resend()
+      await dialog.waitFor({ state: 'detached' })
+      expect(await resends()).toHaveLength(times)
+    }
+  })
+
+  it('no longer shows a secret that may have been replaced', async () => {
+    const page = await open('rotated', 'add')
+    await page.getByLabel('Endpoint URL').fill(`${site.world.receiver.url}/rotated`)
+    await button(page, 'Add endpoint').click()
+    await page.getByText(/^whsec_/).waitFor()
+    const { id } = (await site.client.webhooks.list({ tenant: 'rotated' })).webhooks[0]!
+    await goTo(page, `endpoints/${id}/settings`)
+    await loseResponse(page, 'rotate-secret')
+    await button(page, 'New secret').click()
+    expect(await page.getByText(/^whsec_/).count()).toBe(1)
+    await button(page.getByRole('dialog'), 'New secret').click()
+    await page.getByText('may not have been done').waitFor()
+    expect(await page.getByText(/^whsec_/).count()).toBe(0)
   })
 
   it("doesn't give a new tab the link, and says so", async () => {

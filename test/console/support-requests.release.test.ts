@@ -137,7 +137,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await button(page.getByRole('dialog'), 'New key pair').click()
     await page.getByText(publicKey!).waitFor({ state: 'detached' })
     await page.getByText((await site.client.webhooks.get(id)).publicKey!).waitFor()
-    expect(await page.getByText('only once').count()).toBe(0)
+    expect(await page.getByText('Copy it now').count()).toBe(0)
     await expectAccessible(page)
     expectClean(page)
   })

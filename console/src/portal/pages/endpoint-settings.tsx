@@ -2,7 +2,7 @@ import { useState } from 'react'
 import { stillTrue } from '../../parts/still-true.ts'
 import { useAction } from '../../parts/use-action.ts'
 import { hasOwnFormat, isChat, shownUrl } from '../../parts/webhook-formats.ts'
-import { useAccess, type Endpoint } from '../api.ts'
+import { isUnanswered, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
 import { Outcome, type NoticeProps } from '../parts/notice.tsx'
@@ -17,7 +17,7 @@ import { ChangeForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
 import { SecretPanel } from './secret-panel.tsx'
-import { keepSecret, uncopiedSecret } from './uncopied-secrets.ts'
+import { forgetSecret, keepSecret, uncopiedSecret } from './uncopied-secrets.ts'
 
 /** Changes an endpoint, its secret and whether it is there at all. */
 export function EndpointSettings({ id }: { id: string }) {
@@ -88,11 +88,17 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
   const words = useEndpointTexts()
   const { client } = useAccess()
   const [isAsking, setAsking] = useState(false)
+  const [uncopied, setUncopied] = useState(uncopiedSecret(endpoint.id))
   const rotate = useAction({
     mutationFn: () => client.webhooks.rotateSecret(endpoint.id),
     onSuccess: ({ secret }) => keepSecret(endpoint.id, secret),
+    onError(error) {
+      if (!isUnanswered(error)) return
+      // it may have been replaced
+      forgetSecret(endpoint.id)
+      setUncopied(undefined)
+    },
   })
-  const [uncopied] = useState(uncopiedSecret(endpoint.id))
   const [title, action, overlap] =
     endpoint.signature === 'v1'
       ? [t.secret, t.newSecret, words.newSecretHelp]

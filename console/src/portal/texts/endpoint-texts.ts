@@ -14,7 +14,8 @@ const en = {
   hiddenUrl: 'The saved URL is secret, so it is not shown. Leave this empty to keep it.',
   publicKeyHelp:
     'Your server uses it to check that requests come from us. It doesn’t have to be kept secret.',
-  secretHelp: 'Copy it now: it is shown only once. Your server uses it to check that requests come from us.',
+  secretHelp:
+    'Copy it now. Settings only shows it again until you copy it or reload the page. Your server uses it to check that requests come from us.',
   plainTest: 'A plain test event',
   everything: 'All events, including types added later',
   chosen: 'Only the types that I choose',
@@ -159,7 +160,7 @@ const others: Partial<Record<string, EndpointTexts>> = {
     publicKeyHelp:
       'Ihr Server prüft damit, dass Anfragen von uns stammen. Sie müssen ihn nicht geheim halten.',
     secretHelp:
-      'Kopieren Sie ihn jetzt, er wird nur einmal angezeigt. Ihr Server prüft damit, dass Anfragen von uns stammen.',
+      'Kopieren Sie ihn jetzt. Die Einstellungen zeigen ihn nur, bis Sie ihn kopieren oder die Seite neu laden. Ihr Server prüft damit, dass Anfragen von uns stammen.',
     plainTest: 'Ein einfaches Testereignis',
     everything: 'Alle Ereignisse, auch künftige Typen',
     chosen: 'Nur ausgewählte Typen',
@@ -304,7 +305,7 @@ const others: Partial<Record<string, EndpointTexts>> = {
     publicKeyHelp:
       'Tu servidor la necesita para comprobar que las peticiones son nuestras. No hace falta mantenerla en secreto.',
     secretHelp:
-      'Cópialo ahora: solo se muestra una vez. Tu servidor lo necesita para comprobar que las peticiones son nuestras.',
+      'Cópialo ahora. Solo aparece en Ajustes hasta que lo copies o recargues la página. Tu servidor lo necesita para comprobar que las peticiones son nuestras.',
     plainTest: 'Un evento de prueba simple',
     everything: 'Todos los eventos, también los tipos que se añadan después',
     chosen: 'Solo los tipos que elija',
@@ -445,7 +446,7 @@ const others: Partial<Record<string, EndpointTexts>> = {
     publicKeyHelp:
       'Votre serveur en a besoin pour vérifier que les requêtes viennent de nous. Elle n’a pas à rester secrète.',
     secretHelp:
-      'Copiez-le maintenant : il n’est affiché qu’une fois. Votre serveur en a besoin pour vérifier que les requêtes viennent de nous.',
+      'Copiez-le maintenant : il ne reste dans les paramètres que jusqu’à sa copie ou au rechargement de la page. Votre serveur en a besoin pour vérifier que les requêtes viennent de nous.',
     plainTest: 'Un simple événement de test',
     everything: 'Tous les événements, y compris les types ajoutés plus tard',
     chosen: 'Seulement les types que je choisis',
