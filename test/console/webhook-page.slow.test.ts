@@ -105,6 +105,34 @@ describe.skipIf(!hasBrowser)("a webhook's page says what is true", { timeout }, 
     expect(await main.getByRole('link').allInnerTexts()).toEqual(['Webhooks'])
   })
 
+  it("warns once before it saves over a colleague's change of the same field", async () => {
+    const { client, world } = site
+    const { url } = world.receiver
+    const { id } = await client.webhooks.create({ stream: 'both', tenant: 'both', url })
+    const page = await site.open(`/webhooks/${id}/settings`)
+    await page.locator('[name=url]').fill(`${url}/mine`)
+    await client.webhooks.update(id, { url: `${url}/theirs` })
+    await page.getByText('/theirs').first().waitFor()
+    await button(page, 'Save').click()
+    await page.getByRole('alert').getByText('was changed in the meantime').waitFor()
+    expect(await client.webhooks.get(id)).toMatchObject({ url: `${url}/theirs` })
+    await button(page, 'Save').click()
+    await page.getByText('Saved.', { exact: true }).waitFor()
+    expect(await client.webhooks.get(id)).toMatchObject({ url: `${url}/mine` })
+    await client.webhooks.delete(id)
+  })
+
+  it('makes a read-only link to the portal', async () => {
+    const page = await site.open('/webhooks?tenant=viewer')
+    await button(page, 'Open portal').click()
+    await page.getByRole('dialog').getByRole('combobox', { name: 'Stream' }).fill('viewed')
+    await page.keyboard.press('Tab')
+    await page.getByLabel('Read-only').check()
+    await button(page, 'Create link').click()
+    await page.goto((await page.getByRole('link', { name: 'Open', exact: true }).getAttribute('href'))!)
+    await page.getByText('This link is read-only').waitFor()
+  })
+
   it("opens the portal and the latest events on a stream with the tenant's events, or else with other tenants' webhooks", async () => {
     const { client, world } = site
     await client.stream('aardvarks').publish({ type: 'a', data: 1 })

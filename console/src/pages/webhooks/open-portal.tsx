@@ -1,6 +1,6 @@
 import '@mantine/core/styles/Pill.layer.css'
 import '@mantine/core/styles/PillsInput.layer.css'
-import { Autocomplete, Button, Group, Stack, TagsInput, TextInput } from '@mantine/core'
+import { Autocomplete, Button, Checkbox, Group, Stack, TagsInput, TextInput } from '@mantine/core'
 import IconExternalLink from '@tabler/icons-react/icons/IconExternalLink'
 import { useState } from 'react'
 import { client } from '../../api.ts'
@@ -35,6 +35,7 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
   const stream = chosen ?? likely ?? ''
   const [user, setUser] = useState('')
   const [types, setTypes] = useState<string[]>([])
+  const [readOnly, setReadOnly] = useState(false)
   const isBound = useOwnTenant() !== null
   const { mutate, isPending, data, error, reset } = useAction({
     mutationFn: (stream: string) =>
@@ -43,6 +44,7 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
         stream,
         user: user.trim() || undefined,
         types: types.length > 0 ? types : undefined,
+        readOnly,
       }),
   })
   return (
@@ -78,6 +80,15 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
         value={types}
         onChange={(next) => {
           setTypes(next)
+          reset()
+        }}
+      />
+      <Checkbox
+        label="Read-only"
+        description="Whoever opens the link can look, but not change anything"
+        checked={readOnly}
+        onChange={(event) => {
+          setReadOnly(event.currentTarget.checked)
           reset()
         }}
       />
