@@ -56,7 +56,7 @@ export function Login({ staleLink, refusal }: { staleLink: boolean; refusal: unk
           {!isInApp && (
             <>
               {' '}
-              <code>npm start</code> prints both the key and a link that logs you in.
+              <code>npx millrace dev</code> prints both the key and a link that logs you in.
             </>
           )}
         </p>
