@@ -131,6 +131,7 @@ describe.skipIf(!hasBrowser)("a webhook's page says what is true", { timeout }, 
     await button(page, 'Create link').click()
     await page.goto((await page.getByRole('link', { name: 'Open', exact: true }).getAttribute('href'))!)
     await page.getByText('This link is read-only').waitFor()
+    expect(await page.getByRole('link', { name: 'Add endpoint' }).count()).toBe(0)
   })
 
   it("opens the portal and the latest events on a stream with the tenant's events, or else with other tenants' webhooks", async () => {
