@@ -52,6 +52,14 @@ describe.runIf(hasBrowser)('the pictures in docs/images', { timeout }, () => {
   })
 
   it('console-stream, in dark', async () => {
+    // nothing was really sent, so the event has no receipts yet
+    await site.world.sql(
+      `insert into millrace.delivery_receipts (id, at, bin, first_offset, last_offset, version, count, webhook_id, entries)
+        select 1, e.published_at + interval '0.2 seconds', e."offset", e."offset", e."offset", w.lease_version, 1, w.id,
+          format('[[%s,200,80,0]]', e."offset")
+        from millrace.events e, millrace.webhooks w where e."offset" = $1 and w.url ~ 'api.hooli|search'`,
+      [event],
+    )
     const page = await open({
       colorScheme: 'dark',
       viewport: { width: 1240, height: 840 },
