@@ -51,6 +51,10 @@ it('never gets an earlier count for a dry run', async () => {
 it.for<[string, Sent, Sent, boolean]>([
   ['a resend that was stopped', resend, ['POST', 'webhooks/a/stop-resend'], false],
   ['a resend that was skipped', resend, ['POST', 'webhooks/a/seek', { offset: 9 }], false],
+  ['a stop before another resend', ['POST', 'webhooks/a/stop-resend'], resend, false],
+  ['a pause that was ended', ['POST', 'webhooks/a/pause'], ['POST', 'webhooks/a/resume'], false],
+  ['a resume before a suspension', ['POST', 'tenants/a/resume'], ['POST', 'tenants/a/suspend'], false],
+  ['a pause beside the resume of another', ['POST', 'webhooks/a/pause'], ['POST', 'webhooks/b/resume'], true],
   ['a test of a former URL', test, ['PATCH', 'webhooks/a', { url: 'https://b.test' }], false],
   [
     'an edit that was overwritten',

@@ -40,5 +40,10 @@ function outdates({ method, path }: Change, earlier: Change): boolean {
   if (earlier.method === 'DELETE') return method === 'PUT' && earlier.path === path
   if (method === 'DELETE') return true
   if (method !== 'POST') return earlier.path === path || earlier.path === `${path}/test`
-  return earlier.path.endsWith('/seek') && earlier.path === path.replace(/stop-resend$/, 'seek')
+  return /\/(?:state|seek)$/.test(switchOf(path)) && switchOf(earlier.path) === switchOf(path)
+}
+
+/** The same for the actions that undo each other. */
+function switchOf(path: string): string {
+  return path.replace(/\/(?:pause|suspend|resume)$/, '/state').replace(/\/stop-resend$/, '/seek')
 }

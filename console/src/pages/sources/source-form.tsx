@@ -41,7 +41,9 @@ function Fields({ source, close }: { source: Source | null; close: () => void })
       // the API replaces the whole source, so the changes go over what it is now
       if (of !== null) return put(name, { ...(await client.sources.get(name)), ...changesOf(given) }, given)
       const settings = readSettings(given)
-      const values = { ...settings, stream: settings.stream ?? name }
+      // with another secret, a second press is no repeat
+      const typedSecrets = ['secret', 'previous', 'verifyToken'].map((part) => given.get(part))
+      const values = { ...settings, stream: settings.stream ?? name, typedSecrets }
       const find = () => unlessMissing(client.sources.get(name))
       await add({ field: 'source', name, values, find, put: () => put(name, settings, given) })
     },

@@ -15,7 +15,7 @@ const en = {
   publicKeyHelp:
     'Your server uses it to check that requests come from us. It doesn’t have to be kept secret.',
   secretHelp:
-    'Copy it now. Settings only shows it again until you copy it or reload the page. Your server uses it to check that requests come from us.',
+    'Copy it now. It stays under Settings only until you copy it or reload the page. Your server uses it to check that requests come from us.',
   plainTest: 'A plain test event',
   everything: 'All events, including types added later',
   chosen: 'Only the types that I choose',
