@@ -118,7 +118,8 @@ async function tenantOf({ caller, req }: RouteContext, { shows, body }: Route, {
           .catch(() => null)
       : null
   const { tenant } = (given ?? {}) as { tenant?: unknown }
-  return sql`${typeof tenant === 'string' && !tenant.includes('\0') ? tenant : null}::text`
+  const fitsIndex = typeof tenant === 'string' && tenant.length <= 512 && !tenant.includes('\0')
+  return sql`${fitsIndex ? tenant : null}::text`
 }
 
 function replay({ status, body }: KeptResponse): Response {
