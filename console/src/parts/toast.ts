@@ -1,8 +1,14 @@
-import { hasCode } from '../api.ts'
+import { hasCode, queries } from '../api.ts'
 import { problemText } from './states.tsx'
 
 /** The id of the toast that says that something may not have been done. */
 const inDoubt = 'in-doubt'
+
+// not every success has a toast
+queries.getMutationCache().subscribe(async (event) => {
+  if (event.type === 'updated' && event.action.type === 'success')
+    (await import('./notifications.ts')).notifications.hide(inDoubt)
+})
 
 /** Says that something was done. */
 export function say(message: string): void {
