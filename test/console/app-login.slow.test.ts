@@ -155,13 +155,10 @@ describe.runIf(hasBrowser)('the recipe "Use your own login"', { timeout }, () =>
       expectClean(page)
     }
     const page = await openAs('admin')
-    for (const token of ['', 'eyJh.eyJz.c2ln']) {
+    for (const [token, words] of Object.entries({ '': /have your link/, 'eyJh.eyJz.c2ln': /expired/i })) {
       await page.goto('about:blank')
       await page.goto(at('app', `/millrace/portal#token=${token}`))
-      await page
-        .getByText(/expired/i)
-        .first()
-        .waitFor()
+      await page.getByText(words).first().waitFor()
     }
   })
 
