@@ -372,7 +372,8 @@ describe('a test event', () => {
       (await call(app, `/v1/webhooks/${id}${path}`, undefined, token)).text(),
     )
     const seen = [await testAs(token), ...(await Promise.all(pages))]
-    expect(seen.filter((page) => page.includes('could not prepare'))).toHaveLength(2)
+    expect(seen.filter((page) => page.includes('could not prepare'))).toHaveLength(3)
+    expect(JSON.parse(seen[1]).lastTest.error).toContain('could not prepare')
     expect(seen.join()).not.toContain('plans')
     expect(sent()).toEqual([])
   })
