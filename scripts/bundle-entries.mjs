@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inBuild, leavePageFiles, writeBundled } from './build-imports.mjs'
+import { builtInPackages, writeBuiltInLicenses } from './built-in-packages.mjs'
 import { drizzleModuleOf, loadedByCall, writeDrizzleModules } from './drizzle-modules.mjs'
 import { mergeChunks } from './merge-chunks.mjs'
 
@@ -25,7 +26,7 @@ const modulesWithParts = ['src/app/entries/node-parts.ts', 'src/app/entries/impo
 
 /**
  * All entries are built together, so each module is in one file only, and they share their classes and their state.
- * No package is included: apps pass us Drizzle's objects and get ours, so it has to be their copy. Nothing is minified,
+ * No dependency is included: apps pass us Drizzle's objects and get ours, so it has to be their copy. Nothing is minified,
  * so stack traces name each function, and the files show each module's path above its code.
  *
  * @param {string} outDir
@@ -44,6 +45,7 @@ export async function bundleEntries(outDir) {
     platform: 'neutral',
     target: 'es2023',
     packages: 'external',
+    alias: builtInPackages,
     plugins: [leadToDrizzleModules, leadToParts, leavePageFiles],
     write: false,
     metafile: true,
@@ -54,6 +56,7 @@ export async function bundleEntries(outDir) {
   // Node 22 and 24 parse the nearest package.json again for each import, and ours has many exports
   writeFileSync(join(outDir, 'chunks/package.json'), '{ "type": "module" }\n')
   await writeDrizzleModules(outDir)
+  writeBuiltInLicenses(outDir)
 }
 
 /**

@@ -31,7 +31,7 @@ export async function inlinePackages(source, outDir, options) {
 }
 
 /** @param {string} folder */
-function licenseOf(folder) {
+export function licenseOf(folder) {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   const files = readdirSync(folder)
   // some packages have the text in their README
