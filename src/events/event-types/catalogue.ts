@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm'
+import { lru, type LRU } from 'tiny-lru'
 import type { EventType, JsonSchema } from '../../base/api/event-type.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
@@ -36,7 +37,7 @@ const none: Catalogue = { version: '', checks: new Map(), size: 0 }
  * These limits bound the memory. A process that publishes to more streams with types loads some of them again.
  */
 const [maxKnown, maxKnownSize] = [1000, 32 * 1024 * 1024]
-const knownOf = new WeakMap<Db, Map<string, Catalogue>>()
+const knownOf = new WeakMap<Db, LRU<Catalogue>>()
 
 /**
  * The catalogue that this process last read. If it is out of date, the publish finds out. Runs no statement.
@@ -55,7 +56,7 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
         where t.stream_id = s.id and t.schema is not null), '[]')::text as types
       from ${streams} s where s.name = ${stream}::text`,
   )
-  const known = knownOf.get(db) ?? new Map<string, Catalogue>()
+  const known = knownOf.get(db) ?? lru<Catalogue>(maxKnown)
   knownOf.set(db, known)
   if (!row?.version) {
     known.delete(stream)
@@ -70,9 +71,9 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
     checks.set(type, { mistakeIn: checkOfText(validate), onMismatch })
   }
   const catalogue = { version: row.version, checks, size }
-  const sizeOfAll = Array.from(known.values()).reduce((sum, one) => sum + one.size, size)
-  if (known.size >= maxKnown || sizeOfAll > maxKnownSize) known.clear()
   known.set(stream, catalogue)
+  while (known.size > 1 && known.values().reduce((sum, one) => sum + one.size, 0) > maxKnownSize)
+    known.evict()
   return catalogue
 }
 

@@ -1,3 +1,5 @@
+import { lru } from 'tiny-lru'
+
 /** Keywords that can be followed by a parenthesis, but aren't functions. */
 const syntax = new Set(
   'all any array cast coalesce exists extract greatest in least nullif numeric row some values varchar'.split(
@@ -22,9 +24,8 @@ function hasSeveralArguments(text: string, start: number): boolean {
   return false
 }
 
-const known = new Map<string, string>()
 /** Far more than there are statements. It only keeps a mistake from filling up the memory. */
-const maxKnown = 5_000
+const known = lru<string>(5_000)
 
 /**
  * Adds `pg_catalog.` to each function in a statement that has no schema. Otherwise, somebody who can create
@@ -38,7 +39,6 @@ export function qualifyFunctions(text: string): string {
     qualified = text.replace(parts, (part, name: string | undefined, at: number) =>
       name === undefined || isSyntax(name, text, at + part.length) ? part : `pg_catalog.${part}`,
     )
-    if (known.size >= maxKnown) known.clear()
     known.set(text, qualified)
   }
   return qualified

@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { createNeonHttpDb } from '../../postgres/db/drivers/neon-http.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Ports } from '../../base/ports/ports.ts'
@@ -34,13 +35,10 @@ export function createEdgeApp(ports: Ports, options: EdgeOptions, openOther: Ope
 
 /** Opens each database once, even for an app that makes a new `env` or a new store for each request. */
 function byAddress(openOther: OpenDb): OpenDb {
-  const known = new Map<string, Db>()
+  const known = lru<Db>(maxKnown)
   return (options) => {
     const key = JSON.stringify(options)
-    if (!known.has(key)) {
-      if (known.size === maxKnown) known.clear()
-      known.set(key, openForFunctions(options, createNeonHttpDb, openOther))
-    }
+    if (!known.has(key)) known.set(key, openForFunctions(options, createNeonHttpDb, openOther))
     return known.get(key)!
   }
 }

@@ -2,7 +2,7 @@ import { ringApp } from '../doorbell/ring-app.ts'
 import type { Resources } from '../host/resources.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
-import type { Tokens } from '../../webhooks/engine/attempt/authenticate.ts'
+import { createTokens, type Tokens } from '../../webhooks/engine/attempt/authenticate.ts'
 import { limitsOf, type Limits, type PlatformLimits } from './limits.ts'
 import { wakeQueueOf, type WakeQueue } from './wake-queue.ts'
 
@@ -34,7 +34,7 @@ export function drainSetupOf(
   const { publicUrl, rootKey } = settings
   const canRing = publicUrl !== null && rootKey !== null
   return {
-    ...{ ...resources, deployment, tokens: new Map() },
+    ...{ ...resources, deployment, tokens: createTokens() },
     limits: limitsOf(env, settings, limits),
     queue: wakeQueueOf(env),
     ringItself: canRing ? () => ringApp(publicUrl, rootKey, ports) : undefined,

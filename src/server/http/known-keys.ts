@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import type { Db } from '../../postgres/db/port.ts'
 import { canShare } from '../../postgres/db/share-statement.ts'
 import type { Grant } from '../../admin/keys/api-key.ts'
@@ -42,7 +43,7 @@ export interface KnownKeys {
 
 /** One statement confirms all keys that are in use, so their number doesn't matter. */
 export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
-  const known = new Map<string, Entry>()
+  const known = lru<Entry>(maxKnown)
   /** Counts revocations: anything that was looked up during one may be outdated. */
   let revocations = 0
   let confirmedAt = -Infinity
@@ -60,7 +61,7 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
   async function check(watched: Iterable<string>): Promise<Set<string> | undefined> {
     const now = (confirmedAt = clock.now())
     const asked = new Map(Array.from(watched, (version) => [version, entryOf(version)]))
-    for (const [hash, entry] of known)
+    for (const [hash, entry] of known.entries())
       if (now - entry.usedAt < inUseMs) asked.set(versionOf(hash, entry.grant), entry)
     const keys = Array.from(asked, ([version, entry]) => ({ version, secret: entry?.grant.tenant?.secret }))
     const changed = await findChanged(db, keys).catch(() => undefined)
@@ -74,7 +75,7 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
 
   function entryOf(version: string): Entry | undefined {
     const hash = hashOf(version)
-    const entry = known.get(hash)
+    const entry = known.peek(hash)
     return entry && versionOf(hash, entry.grant) === version ? entry : undefined
   }
 
@@ -93,7 +94,6 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
     const grant = await findGrant(db, hash)
     if (revocations !== before) return lookUp(hash)
     known.delete(hash)
-    if (known.size >= maxKnown) known.clear()
     if (grant !== null) known.set(hash, { grant, checkedAt: now, usedAt: now })
     return grant
   }

@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import type { SourceDefinition, SourceSecrets } from '../../base/api/source.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { canShare, shareStatement } from '../../postgres/db/share-statement.ts'
@@ -57,7 +58,7 @@ const maxKnown = 10_000
 
 export function createKnownSources(parts: SourceParts): KnownSources {
   const { db, sealer, sources } = parts
-  const known = new Map<string, KnownSource>()
+  const known = lru<KnownSource>(maxKnown)
   const findAlone = (names: readonly string[]): Promise<(StoredSource | undefined)[]> =>
     findStoredSources(db, names)
   // shared, so that a flood of wrong requests doesn't take all connections
@@ -71,7 +72,6 @@ export function createKnownSources(parts: SourceParts): KnownSources {
       store: createStoreEvent(db, source, version),
       rejections: known.get(source.name)?.rejections ?? createRejections(db, source.name, parts.ports),
     }
-    if (known.size >= maxKnown) known.delete(known.keys().next().value!)
     known.set(source.name, made)
     return made
   }
@@ -100,7 +100,7 @@ export function createKnownSources(parts: SourceParts): KnownSources {
         async () => JSON.parse(await openSecret(sealer, stored.sealed, `source ${name}`)) as SourceSecrets,
       )
     },
-    all: () => [...known.values()],
+    all: () => known.values(),
   }
 }
 

@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { createLinkedList } from './linked-list.ts'
 import { createConnections } from './connections/node-connections.ts'
 import { createDeadlines } from './connections/node-deadlines.ts'
@@ -91,11 +92,10 @@ export function createNodeSender(options: NodeSenderOptions): Sender {
 const keptChecks = 4_096
 
 function createTargetCheck(policy: TargetPolicy): (url: string) => Destination | { reason: string } {
-  const known = new Map<string, Destination | { reason: string }>()
+  const known = lru<Destination | { reason: string }>(keptChecks)
   return (given) => {
     let target = known.get(given)
     if (target === undefined) {
-      if (known.size >= keptChecks) known.clear()
       const check = checkTargetUrl(given, policy)
       target = check.ok
         ? { origin: check.url.origin, path: check.url.pathname + check.url.search }

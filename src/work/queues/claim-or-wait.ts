@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -69,12 +70,11 @@ const maxNumbers = 10_000
  * @param absent how to wait for a queue that doesn't exist and must not be created. Default: it is created
  */
 export function attachToQueues(db: Db, attach: AttachWaker, absent?: () => Waker): ClaimWaitParts['attach'] {
-  const numbers = new Map<string, number>()
+  const numbers = lru<number>(maxNumbers)
   const find = absent === undefined ? ensureQueue : findQueue
   return async (queue) => {
     const number = numbers.get(queue) ?? (await find(db, queue))
     if (number === null) return absent!()
-    if (numbers.size >= maxNumbers) numbers.clear()
     numbers.set(queue, number)
     return attach(`q${number}`, longestPollMs)
   }

@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import { assertPartOfBatch } from '../../postgres/db/part-of-batch.ts'
 import type { Db } from '../../postgres/db/port.ts'
@@ -20,13 +21,11 @@ type Place = { message: ClaimedMessage } | { nextDueMs: number | null }
  * statement. Callers are served in the order of their calls.
  */
 export function createSharedClaim(db: Db, queue: string): (options?: ClaimOptions) => Promise<Claimed> {
-  const groups = new Map<string, (places: readonly null[]) => Promise<Place[]>>()
+  const groups = lru<(places: readonly null[]) => Promise<Place[]>>(maxGroups)
   function groupOf({ types, leaseMs }: ClaimOptions): (places: readonly null[]) => Promise<Place[]> {
     const key = JSON.stringify([types ?? [], leaseMs ?? null])
     const found = groups.get(key)
     if (found !== undefined) return found
-    // callers with ever new types share nothing, and must not fill up the memory
-    if (groups.size >= maxGroups) groups.clear()
     const group = shareStatement<null, Place>(
       (places) => claimPlaces(db, queue, { types, leaseMs, limit: places.length }),
       { maxItems: maxMessagesPerClaim },
@@ -48,16 +47,10 @@ export function createSharedClaim(db: Db, queue: string): (options?: ClaimOption
 
 /** Like {@link createSharedClaim}, for any number of queues. */
 export function createSharedClaims(db: Db): (queue: string, options?: ClaimOptions) => Promise<Claimed> {
-  const queues = new Map<string, ReturnType<typeof createSharedClaim>>()
+  const queues = lru<ReturnType<typeof createSharedClaim>>(maxQueues)
   return (queue, options) => {
-    let claim = queues.get(queue)
-    if (claim === undefined) {
-      // calls in progress don't need the map
-      if (queues.size >= maxQueues) queues.clear()
-      claim = createSharedClaim(db, queue)
-      queues.set(queue, claim)
-    }
-    return claim(options)
+    if (!queues.has(queue)) queues.set(queue, createSharedClaim(db, queue))
+    return queues.get(queue)!(options)
   }
 }
 

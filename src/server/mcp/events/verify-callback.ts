@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import type { JsonSafe } from '../../../base/errors/millrace-error.ts'
 import { sameText } from '../../../webhooks/signing/same-text.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
@@ -32,13 +33,12 @@ export interface Verifier {
 }
 
 export function createVerifier(clock: Clock): Verifier {
-  const counts = new Map<string, { challenges: number; until: number }>()
+  const counts = lru<{ challenges: number; until: number }>(maxCounts)
 
   function countOf(key: string): { challenges: number } {
     const now = clock.now()
     const known = counts.get(key)
     if (known !== undefined && known.until > now) return known
-    if (counts.size >= maxCounts) counts.clear()
     const count = { challenges: 0, until: now + windowMs }
     counts.set(key, count)
     return count

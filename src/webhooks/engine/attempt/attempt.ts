@@ -2,7 +2,7 @@ import type { Ports } from '../../../base/ports/ports.ts'
 import type { StoredEvent } from '../../../events/streams/event.ts'
 import type { Cancel } from '../../sending/cancel.ts'
 import type { Allowance } from '../limits/allowance.ts'
-import { sendAuthenticated, type AuthParts, type Tokens } from './authenticate.ts'
+import { createTokens, sendAuthenticated, type AuthParts, type Tokens } from './authenticate.ts'
 import type { AgentDelivery, ClaimedWebhook } from '../claim/claim.ts'
 import { formatEvent, genericEvent, type FormattedEvent } from '../../sending/formats/format.ts'
 import { chatOf } from '../../sending/formats/chat-rules.ts'
@@ -104,7 +104,7 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
   const { sender, ports } = options
   const format = createFormat()
   const signerOf = createSigners(options.createSigner, options.sealer)
-  const authParts = { tokens: new Map(), ...options, clock: ports.clock }
+  const authParts = { tokens: createTokens(), ...options, clock: ports.clock }
   const formatParts = { formats: options.formats, sealer: options.sealer, clock: ports.clock }
 
   /** On Node, opening secrets and signing are synchronous: promises for thousands a second cost measurable time. */

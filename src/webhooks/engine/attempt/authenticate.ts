@@ -1,3 +1,4 @@
+import { lru, type LRU } from 'tiny-lru'
 import type { OAuth2, WebhookAuth } from '../../../base/api/webhook-auth.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
 import { splitHeaders } from '../../sealing/credential-headers.ts'
@@ -20,8 +21,10 @@ interface Token {
   renewAt: number
 }
 
-/** Access tokens, oldest first. It holds no promises, so the invocations of a Worker can share it. */
-export type Tokens = Map<string, Token>
+/** Access tokens. It holds no promises, so the invocations of a Worker can share it. */
+export type Tokens = LRU<Token>
+
+export const createTokens = (): Tokens => lru(5_000)
 
 export interface AuthParts {
   sender: Sender
@@ -40,7 +43,6 @@ export interface AuthAttempt {
   send(headers: Record<string, string>, timeoutMs: number, url?: string): Promise<SendResult>
 }
 
-const maxTokens = 5_000
 /** A token is renewed this long before it expires, or after half of a shorter life. */
 const marginMs = 60_000
 /** A 401 doesn't renew a younger token: providers bill for tokens, and an endpoint may refuse them all. */
@@ -122,7 +124,6 @@ async function renew(
   const { lifeMs, ...rest } = issued
   const receivedAt = clock.date().getTime()
   const token = { ...rest, receivedAt, renewAt: receivedAt + Math.max(lifeMs - marginMs, lifeMs / 2) }
-  if (tokens.size >= maxTokens) tokens.delete(tokens.keys().next().value!)
   tokens.set(key, token)
   return token
 }

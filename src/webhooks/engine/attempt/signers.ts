@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import type { Sealer } from '../../sealing/seal.ts'
 import { openSecrets } from '../../sealing/stored-secret.ts'
 import type { CreateSigner, Signer } from '../../signing/sign.ts'
@@ -17,8 +18,8 @@ export function createSigners(
   createSigner: CreateSigner,
   sealer: Sealer | null,
 ): (webhook: Signing) => Signer | Promise<Signer> {
-  /** By webhook, oldest first. */
-  const kept = new Map<string, { from: string; signer: Signer }>()
+  /** By webhook. */
+  const kept = lru<{ from: string; signer: Signer }>(mostKept)
 
   function make(webhook: Signing): Signer | Promise<Signer> {
     try {
@@ -37,7 +38,6 @@ export function createSigners(
     if (known?.from === from) return known.signer
     const signer = make(webhook)
     if (signer instanceof Promise) return signer
-    if (known === undefined && kept.size >= mostKept) kept.delete(kept.keys().next().value!)
     kept.set(webhook.id, { from, signer })
     return signer
   }

@@ -1,18 +1,18 @@
+import { lru } from 'tiny-lru'
 import type { Log } from '../../../base/ports/ports.ts'
 
-const kept = 1_000
+const kept = 10_000
 
 /**
  * Returns a function that logs webhooks whose secrets can't be decrypted. Each is logged only once: its events wait, and
  * every claim finds it again.
  */
 export function createUnreadableLog(log: Log): (webhookIds: readonly string[]) => void {
-  const known = new Set<string>()
+  const known = lru<true>(kept)
   return (webhookIds) => {
-    const news = webhookIds.filter((id) => !known.has(id))
+    const news = webhookIds.filter((id) => !known.get(id))
     if (news.length === 0) return
-    if (known.size > kept) known.clear()
-    for (const id of news) known.add(id)
+    for (const id of news) known.set(id, true)
     log.error(
       { webhookIds: news },
       'Could not decrypt webhook secrets, so nothing is delivered to these webhooks: check MILLRACE_ENCRYPTION_KEY',

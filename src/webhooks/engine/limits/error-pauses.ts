@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Ports } from '../../../base/ports/ports.ts'
 
@@ -30,7 +31,7 @@ interface Trouble {
 }
 
 export function createErrorPauses({ clock, log }: Pick<Ports, 'clock' | 'log'>): ErrorPauses {
-  const known = new Map<string, Trouble>()
+  const known = lru<Trouble>(kept)
 
   function recall(id: string, now: number): Trouble {
     const trouble = known.get(id)
@@ -53,7 +54,6 @@ export function createErrorPauses({ clock, log }: Pick<Ports, 'clock' | 'log'>):
         trouble.silentUntil = now + trouble.silenceMs
         log.warn({ err: error, webhookId }, code === 'OFFSET_AHEAD' ? restored : waiting)
       }
-      if (known.size >= kept) known.clear()
       known.set(id, trouble)
       return trouble.pauseMs
     },

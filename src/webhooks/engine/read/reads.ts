@@ -1,3 +1,4 @@
+import { lru } from 'tiny-lru'
 import { createSlots } from '../../../base/ports/slots.ts'
 import type { EventPage } from '../../../events/streams/read-events.ts'
 
@@ -15,7 +16,7 @@ export class Reads {
   readonly #small = createSlots(atOnce)
   readonly #others = createSlots(atOnce)
   /** Streams whose last page had small events. */
-  readonly #known = new Set<string>()
+  readonly #known = lru<true>(maxKnown)
 
   isSmall(stream: string): boolean {
     return this.#known.has(stream)
@@ -35,9 +36,8 @@ export class Reads {
   /** Learns from a page whether its stream has large events. */
   note(stream: string, { events }: EventPage): void {
     const chars = events.reduce((sum, { dataText }) => sum + dataText.length, 0)
-    if (this.#known.size >= maxKnown) this.#known.clear()
     if (chars > largeChars * events.length) this.#known.delete(stream)
-    else if (events.length > 0) this.#known.add(stream)
+    else if (events.length > 0) this.#known.set(stream, true)
   }
 
   /** Reads something else that has events of a stream. */

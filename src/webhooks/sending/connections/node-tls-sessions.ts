@@ -1,4 +1,5 @@
 import type { TLSSocket } from 'node:tls'
+import { lru } from 'tiny-lru'
 
 /** TLS sessions by host and port. A connection that resumes one doesn't have to check the certificates again. */
 export interface TlsSessions {
@@ -12,8 +13,8 @@ const maxSessions = 4_096
 const checkAgainMs = 600_000
 
 export function createTlsSessions(nowMs: () => number): TlsSessions {
-  /** The oldest first. As text, because buffers that outlive their connections fragment the memory that these free. */
-  const sessions = new Map<string, { session: string; checkedAt: number }>()
+  /** As text, because buffers that outlive their connections fragment the memory that these free. */
+  const sessions = lru<{ session: string; checkedAt: number }>(maxSessions)
   return {
     resume(peer, connect) {
       const last = sessions.get(peer)
@@ -23,9 +24,7 @@ export function createTlsSessions(nowMs: () => number): TlsSessions {
       sessions.delete(peer)
       let checkedAt = nowMs()
       const keep = (session: string): void => {
-        if (!socket.authorized) return
-        sessions.set(peer, { session, checkedAt })
-        if (sessions.size > maxSessions) sessions.delete(sessions.keys().next().value!)
+        if (socket.authorized) sessions.set(peer, { session, checkedAt })
       }
       socket.once('session', (session) => keep(session.toString('latin1')))
       return socket.once('secureConnect', () => {
