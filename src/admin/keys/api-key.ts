@@ -1,3 +1,4 @@
+import { hex } from '@scure/base'
 import type { RunReference } from '../../base/api/job.ts'
 import type { Scope } from '../../base/api/key.ts'
 import type { GrantedPortal } from '../../base/api/token.ts'
@@ -74,7 +75,5 @@ export function isSecret(text: string): boolean {
 
 /** So many random bytes. */
 export function randomHex(bytes: number): string {
-  return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) =>
-    byte.toString(16).padStart(2, '0'),
-  ).join('')
+  return hex.encode(crypto.getRandomValues(new Uint8Array(bytes)))
 }

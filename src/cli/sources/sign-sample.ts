@@ -1,13 +1,8 @@
 import { createHmac } from 'node:crypto'
+import { hex } from '@scure/base'
 import { providerOf } from '../../webhooks/inbound/providers.ts'
 import { hmacSigner, type HmacScheme } from '../../webhooks/inbound/schemes/hmac.ts'
-import {
-  decodeHex,
-  encodeHex,
-  encoder,
-  type Bytes,
-  type Signing,
-} from '../../webhooks/inbound/schemes/scheme.ts'
+import { decodeHex, encoder, type Bytes, type Signing } from '../../webhooks/inbound/schemes/scheme.ts'
 import { signedFields } from '../../webhooks/inbound/schemes/twilio.ts'
 import { importSeed, publicKeyOfSeed } from '../../webhooks/signing/ed25519.ts'
 import { badSecret } from '../../webhooks/signing/secrets.ts'
@@ -111,12 +106,12 @@ async function signDiscord({ secret }: SampleOptions, timestamp: string, body: U
     await importSeed(seedOf(secret)),
     signedBytes(timestamp, body),
   )
-  return { 'x-signature-timestamp': timestamp, 'x-signature-ed25519': encodeHex(new Uint8Array(signature)) }
+  return { 'x-signature-timestamp': timestamp, 'x-signature-ed25519': hex.encode(new Uint8Array(signature)) }
 }
 
 /** What a source for Discord needs as its secret to accept the samples of a private key. */
 export async function discordPublicKey(secret: string): Promise<string> {
-  return encodeHex(await publicKeyOfSeed(seedOf(secret)))
+  return hex.encode(await publicKeyOfSeed(seedOf(secret)))
 }
 
 function seedOf(secret: string): Bytes {

@@ -72,7 +72,7 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   }
   const catalogue = { version: row.version, checks, size }
   known.set(stream, catalogue)
-  while (known.size > 1 && known.values().reduce((sum, one) => sum + one.size, 0) > maxKnownSize)
+  while (known.size > 1 && known.values().reduce((sum, one) => sum + one!.size, 0) > maxKnownSize)
     known.evict()
   return catalogue
 }

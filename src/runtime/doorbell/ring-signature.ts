@@ -1,3 +1,5 @@
+import { hex } from '@scure/base'
+
 /** What a ring is signed over. */
 export interface SignedRing {
   /** Unique: 1 to 64 letters, digits, `-` and `_`. */
@@ -43,11 +45,12 @@ export function createRingSigner(secret: string): RingSigner {
   return {
     async sign(ring) {
       const mac = await crypto.subtle.sign('HMAC', await key(), signedContent(ring))
-      return `v1=${toHex(new Uint8Array(mac))}`
+      return `v1=${hex.encode(new Uint8Array(mac))}`
     },
     async verify(ring, signature) {
-      const mac = fromHex(/^v1=([0-9a-f]{64})$/.exec(signature)?.[1])
-      return mac !== null && crypto.subtle.verify('HMAC', await key(), mac, signedContent(ring))
+      if (!/^v1=[0-9a-f]{64}$/.test(signature)) return false
+      const mac = hex.decode(signature.slice(3)) as Uint8Array<ArrayBuffer>
+      return crypto.subtle.verify('HMAC', await key(), mac, signedContent(ring))
     },
   }
 }
@@ -59,15 +62,4 @@ function signedContent({ id, timestamp, body }: SignedRing): Uint8Array<ArrayBuf
 
 function bytesOf(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text)
-}
-
-function toHex(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
-}
-
-function fromHex(hex: string | undefined): Uint8Array<ArrayBuffer> | null {
-  if (hex === undefined) return null
-  return Uint8Array.from({ length: hex.length / 2 }, (_, at) =>
-    Number.parseInt(hex.slice(at * 2, at * 2 + 2), 16),
-  )
 }

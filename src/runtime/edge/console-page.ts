@@ -1,3 +1,4 @@
+import { base64 } from '@scure/base'
 import { unquoted } from '../../postgres/db/address/read-address.ts'
 import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
 import { pathOfPublicUrl } from '../../server/http/base-path.ts'
@@ -65,5 +66,5 @@ function escaped(text: string): string {
 
 async function hashOf(script: string): Promise<string> {
   const hash = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(script))
-  return btoa(String.fromCharCode(...new Uint8Array(hash)))
+  return base64.encode(new Uint8Array(hash))
 }

@@ -1,3 +1,4 @@
+import { base64 } from '@scure/base'
 import { readAppSettings } from '../../admin/settings/app-settings.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 import type { PortalFiles } from './portal-files.ts'
@@ -26,7 +27,7 @@ export function serveFile(
   if (!Object.hasOwn(files, name)) return undefined
   const [type, content] = files[name]!
   const body = type.startsWith('font/')
-    ? Uint8Array.from(atob(content), (byte) => byte.charCodeAt(0))
+    ? (base64.decode(content) as Uint8Array<ArrayBuffer>)
     : change(content)
   // these names contain a hash of their content
   const kept = name.startsWith('assets/') ? 'public, max-age=31536000, immutable' : 'no-store'

@@ -61,7 +61,7 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
   async function check(watched: Iterable<string>): Promise<Set<string> | undefined> {
     const now = (confirmedAt = clock.now())
     const asked = new Map(Array.from(watched, (version) => [version, entryOf(version)]))
-    for (const [hash, entry] of known.entries())
+    for (const [hash, entry] of known.entries() as [string, Entry][])
       if (now - entry.usedAt < inUseMs) asked.set(versionOf(hash, entry.grant), entry)
     const keys = Array.from(asked, ([version, entry]) => ({ version, secret: entry?.grant.tenant?.secret }))
     const changed = await findChanged(db, keys).catch(() => undefined)

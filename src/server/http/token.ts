@@ -1,6 +1,7 @@
+import { base64urlnopad } from '@scure/base'
 import type { TokenClaims } from '../../admin/keys/api-key.ts'
 import type { SessionRules } from './session.ts'
-import { bytesOf, fromUrlText, sign, toUrlText, verifiedText } from './signature.ts'
+import { bytesOf, sign, verifiedText } from './signature.ts'
 
 const prefix = 'mr_token_'
 const runPrefix = 'mr_run_'
@@ -13,7 +14,7 @@ export function isToken(text: string): boolean {
 /** Encodes the claims as text for headers and URLs. */
 export function createToken(claims: TokenClaims, rootKey: string): Promise<string> {
   return sign(
-    (claims.run ? runPrefix : prefix) + toUrlText(bytesOf(JSON.stringify(claims))),
+    (claims.run ? runPrefix : prefix) + base64urlnopad.encode(bytesOf(JSON.stringify(claims))),
     'token',
     rootKey,
   )
@@ -27,7 +28,9 @@ export async function readToken(token: string, { rootKey, now }: SessionRules): 
   const start = token.startsWith(runPrefix) ? runPrefix : prefix
   const text = token.startsWith(start) ? await verifiedText(token, 'token', rootKey) : undefined
   if (text === undefined) return null
-  const claims = JSON.parse(fromUrlText(text.slice(start.length))) as TokenClaims
+  const claims = JSON.parse(
+    new TextDecoder().decode(base64urlnopad.decode(text.slice(start.length))),
+  ) as TokenClaims
   // a token has to name what it reads: without a stream or a run, it would reach every stream
   return claims.until > now && (claims.stream !== null || claims.run) ? claims : null
 }

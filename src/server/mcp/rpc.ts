@@ -1,3 +1,4 @@
+import { decodeBase64 } from '../../webhooks/signing/base64.ts'
 import { smallBodyBytes, readBody } from '../http/body.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { parseJson } from '../../base/json/scan.ts'
@@ -77,12 +78,8 @@ function mismatch(header: string): RpcError {
 /** A value that a header can't carry is sent as base64. */
 function decoded(value: string | null): string | null {
   const encoded = /^=\?base64\?(.*)\?=$/.exec(value ?? '')?.[1]
-  if (encoded === undefined) return value
-  try {
-    return new TextDecoder().decode(Uint8Array.from(atob(encoded), (letter) => letter.charCodeAt(0)))
-  } catch {
-    return value
-  }
+  const bytes = encoded === undefined ? null : decodeBase64(encoded)
+  return bytes === null ? value : new TextDecoder().decode(bytes)
 }
 
 /** The text of a result. @param verbatim members as JSON text, which are sent byte for byte */

@@ -100,7 +100,7 @@ export function createKnownSources(parts: SourceParts): KnownSources {
         async () => JSON.parse(await openSecret(sealer, stored.sealed, `source ${name}`)) as SourceSecrets,
       )
     },
-    all: () => known.values(),
+    all: () => known.values() as KnownSource[],
   }
 }
 

@@ -1,4 +1,4 @@
-import { decodeBase64 } from './base64.ts'
+import { base64urlnopad } from '@scure/base'
 
 type Bytes = Uint8Array<ArrayBuffer>
 
@@ -21,18 +21,11 @@ export async function importSeed(seed: Bytes, extractable = false): Promise<Cryp
 /** The 32-byte public key for a seed. */
 export async function publicKeyOfSeed(seed: Bytes): Promise<Bytes> {
   const { x } = await crypto.subtle.exportKey('jwk', await importSeed(seed, true))
-  const bytes = x === undefined ? null : decodeBase64Url(x)
-  if (bytes === null) throw new Error('this runtime exports ed25519 keys without their public half')
-  return bytes
+  if (x === undefined) throw new Error('this runtime exports ed25519 keys without their public half')
+  return base64urlnopad.decode(x) as Bytes
 }
 
 /** Whether two public keys are the same. They aren't secret, so this doesn't have to take constant time. */
 export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
   return left.length === right.length && left.every((byte, index) => byte === right[index])
-}
-
-/** Decodes base64url without padding, as used in JSON Web Keys. */
-export function decodeBase64Url(text: string): Bytes | null {
-  const padding = '='.repeat((4 - (text.length % 4)) % 4)
-  return decodeBase64(text.replaceAll('-', '+').replaceAll('_', '/') + padding)
 }

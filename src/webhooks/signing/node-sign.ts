@@ -1,5 +1,5 @@
 import { createHash, createHmac, createPrivateKey, createPublicKey, sign } from 'node:crypto'
-import { decodeBase64Url, pkcs8OfSeed } from './ed25519.ts'
+import { pkcs8OfSeed } from './ed25519.ts'
 import type { SigningKey } from './secrets.ts'
 import { assertPair, parseSigningSecrets, type Signer } from './sign.ts'
 import { signedBytes, signedHead } from './signed-content.ts'
@@ -36,7 +36,7 @@ function ed25519Sign(parsed: SigningKey & { version: 'v1a' }, endpointId: string
   const der = Buffer.from(pkcs8OfSeed(parsed.seed))
   const key = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' })
   const { x } = createPublicKey(key).export({ format: 'jwk' })
-  assertPair(decodeBase64Url(String(x)) ?? new Uint8Array(), parsed.publicKey)
+  assertPair(Buffer.from(String(x), 'base64url'), parsed.publicKey)
   if (endpointId === undefined)
     return (head, body) => `v1a,${sign(null, signedBytes(head, body), key).toString('base64')}`
   return (head, body) => {

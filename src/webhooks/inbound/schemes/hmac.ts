@@ -1,10 +1,11 @@
+import { hex } from '@scure/base'
 import type { HmacSettings } from '../../../base/api/source.ts'
 import { encodeBase64 } from '../../signing/base64.ts'
 import { createHmac } from '../../signing/hmac.ts'
 import { sameText } from '../../signing/same-text.ts'
 import { signedBytes } from '../../signing/signed-content.ts'
 import { need, noMatch } from '../../signing/verify.ts'
-import { assertRecent, encodeHex, encoder, type Verifier } from './scheme.ts'
+import { assertRecent, encoder, type Verifier } from './scheme.ts'
 
 /** A signature with a shared secret over the body, and perhaps a timestamp. */
 export interface HmacScheme extends HmacSettings {
@@ -22,7 +23,7 @@ export async function hmacSigner(
 ): Promise<(timestamp: string, body: Uint8Array) => Promise<string>> {
   const hmac = await createHmac(encoder.encode(secret), algorithm)
   const head = content.slice(0, -'{body}'.length)
-  const encode = encoding === 'base64' ? encodeBase64 : encodeHex
+  const encode = encoding === 'base64' ? encodeBase64 : hex.encode
   return async (timestamp, body) =>
     encode(await hmac(signedBytes(head.replace('{timestamp}', timestamp), body)))
 }

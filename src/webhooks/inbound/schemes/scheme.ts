@@ -1,3 +1,4 @@
+import { hex } from '@scure/base'
 import type { Source } from '../../../base/api/source.ts'
 import { freshSeconds } from '../../signing/verify.ts'
 
@@ -48,12 +49,8 @@ export function assertRecent(
 
 export const encoder = new TextEncoder()
 
-export function encodeHex(bytes: Uint8Array): string {
-  return bytes.reduce((hex, byte) => hex + byte.toString(16).padStart(2, '0'), '')
-}
-
 /** Returns null unless the text has exactly this many bytes. */
 export function decodeHex(text: string, size: number): Bytes | null {
   if (text.length !== 2 * size || /[^0-9a-f]/i.test(text)) return null
-  return Uint8Array.from({ length: size }, (_, at) => Number.parseInt(text.slice(2 * at, 2 * at + 2), 16))
+  return hex.decode(text) as Bytes
 }

@@ -1,10 +1,11 @@
+import { hex } from '@scure/base'
 import { parseUrl } from '../../../base/errors/parse-url.ts'
 import { encodeBase64 } from '../../signing/base64.ts'
 import { createHmac } from '../../signing/hmac.ts'
 import { sameText } from '../../signing/same-text.ts'
 import { need, noMatch, refuse } from '../../signing/verify.ts'
 import { formFields } from '../payload.ts'
-import { encodeHex, encoder, type Bytes, type Verifier } from './scheme.ts'
+import { encoder, type Bytes, type Verifier } from './scheme.ts'
 import { spellingsOf } from './twilio-addresses.ts'
 
 /** Anybody can send a large body, so it isn't hashed for every spelling of the address. */
@@ -41,7 +42,7 @@ export async function twilioVerifier(secrets: readonly string[]): Promise<Verifi
 export async function signedFields({ searchParams }: URL, body: Uint8Array): Promise<string> {
   const hash = searchParams.get('bodySHA256')
   if (hash !== null) {
-    if (hash === encodeHex(new Uint8Array(await crypto.subtle.digest('SHA-256', body as Bytes)))) return ''
+    if (hash === hex.encode(new Uint8Array(await crypto.subtle.digest('SHA-256', body as Bytes)))) return ''
     throw noMatch()
   }
   const fields = formFields(new TextDecoder().decode(body))
