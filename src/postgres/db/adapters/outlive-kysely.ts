@@ -1,5 +1,6 @@
 // Kysely doesn't listen for the errors of the client that it takes from a pool of `pg`, so a lost connection would end the
-// process. It also hides that client. But `pg` shows its connection to a custom query, as it does for a cursor.
+// process, also one that Millrace itself has ended with a lease (R28). It also hides that client.
+// But `pg` shows its connection to a custom query, as it does for a cursor.
 import { hasMethod } from './clients.ts'
 
 interface KyselyConnection {
