@@ -1,5 +1,5 @@
 // The parts of undici that Millrace uses. Its entry point would install its agent for every `fetch` of the process, and Bun
-// replaces that entry with a module that can't connect.
+// replaces that entry with a module that can't connect. These files are private, so package.json only allows one minor version.
 import type * as undici from 'undici'
 // @ts-expect-error only the entry point has types
 import connect from 'undici/lib/api/api-connect.js'
