@@ -7,7 +7,6 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const loader = 'src/postgres/db/drivers/node-load-drizzle.ts'
-const lender = 'src/postgres/db/drivers/node-lend-drivers.ts'
 
 /**
  * Modules that import nothing but packages which many apps never use, with their only export. They take the same way, but
@@ -35,10 +34,7 @@ export function drizzleModuleOf(entry) {
  * @param {string} outDir
  */
 export async function writeDrizzleModules(outDir) {
-  const files = {
-    'drizzle/load.js': await compile(loader, 'esm'),
-    'commonjs/drizzle/lend-drivers.js': await compile(lender, 'cjs'),
-  }
+  const files = { 'drizzle/load.js': await compile(loader, 'esm') }
   for (const [entry, names] of importedNames()) {
     const list = [...names].join(', ')
     const plain = `export { ${list} } from '${entry}'\n`
@@ -86,7 +82,7 @@ import './${name}.lazy.js'
 import { loadDrizzle } from './load.js'
 ${onNode(load)}
 `,
-    [commonJs]: `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${required}'))\n`,
+    [commonJs]: `module.exports = require('${required}')\n`,
   }
 }
 

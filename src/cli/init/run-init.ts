@@ -91,7 +91,7 @@ function planShared(project: Project, users: readonly string[]): Plan {
   return { name: 'a shared package', sections }
 }
 
-/** Drizzle, if the package manager leaves it out. With Plug'n'Play, a bundler also needs the drivers that Drizzle imports. */
+/** Drizzle, if the package manager leaves it out. With Plug'n'Play, also the drivers that Drizzle imports. */
 function peersToInstall({ draft, manager }: Project): string[] {
   const isPlugAndPlay = foldersUp(draft).some((folder) => draft.exists(join(folder, '.pnp.cjs')))
   if (isPlugAndPlay) return ['drizzle-orm', 'pg', '@neondatabase/serverless']

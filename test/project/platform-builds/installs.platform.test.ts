@@ -87,11 +87,15 @@ describe('Q2: a fresh project runs a job', () => {
     expect(await project.run('node main.js')).toContain(ran)
   })
 
-  it("with Yarn's Plug'n'Play and no driver of its own, where `millrace dev` starts too", async () => {
+  it("with Yarn's Plug'n'Play, after the install that `init` asks for, where `millrace dev` starts too", async () => {
     const project = await emptyProject('yarn')
     await project.run(`${yarn} add millrace@file:$TARBALL drizzle-orm`)
-    await setUp(project, yarn)
+    expect(await setUp(project, yarn)).toContain('yarn add drizzle-orm pg @neondatabase/serverless')
     expect(existsSync(join(project.cwd, 'node_modules'))).toBe(false)
+    await expect(project.run(`${yarn} node main.js`)).rejects.toThrow(
+      /drizzle-orm tried to access (pg|@neondatabase.serverless)/,
+    )
+    await project.run(`${yarn} add pg @neondatabase/serverless`)
     expect(await project.run(`${yarn} node main.js`)).toContain(ran)
     writeFileSync(join(project.cwd, 'main.cjs'), "console.log(require('millrace/app').defineApp.name)")
     expect(await project.run(`${yarn} node main.cjs`)).toContain('defineApp')

@@ -77,10 +77,5 @@ function resolve(name: string, context: { parentURL?: string }, next: Next): Res
     return next(name, context)
   if (name.startsWith('.') && name.endsWith('.js'))
     return { url: new URL(name, parentURL).href, format: 'module', shortCircuit: true }
-  try {
-    return next(name, context)
-  } catch {
-    // a driver that only Millrace depends on: node-lend-drivers.ts does the same for CommonJS
-    return next(name, { ...context, parentURL: import.meta.url })
-  }
+  return next(name, context)
 }
