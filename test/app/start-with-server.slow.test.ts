@@ -56,14 +56,13 @@ describe('startWithServer', () => {
 
 describe('work before a process ends', () => {
   const again = "process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'))"
-  const passive = `globalThis[Symbol.for('signal-exit emitter')] = { count: 1 }
-    process.on('SIGTERM', () => process.listenerCount('SIGTERM') === 1 && process.exit())`
 
   it.each([
     ['has no listener', '', 'SIGTERM'],
     ['closes itself', "process.once('SIGTERM', () => (isClosed = true))", null],
     ['sends the signal again', again, 'SIGTERM'],
-    ['only has signal-exit', passive, null],
+    ['only has signal-exit 3', "void (await import('signal-exit')).default(() => {})", 'SIGTERM'],
+    ['only has signal-exit 4', "void (await import('signal-exit-4')).onExit(() => {})", 'SIGTERM'],
   ])('finishes in a server that %s', async (_, server, endedBy) => {
     const code = `const { finishBeforeExit } = await import('${new URL('../../src/app/lifecycle/signals.ts', import.meta.url)}')
       let isClosed = false
