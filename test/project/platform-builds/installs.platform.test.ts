@@ -90,7 +90,7 @@ describe('Q2: a fresh project runs a job', () => {
   it("with Yarn's Plug'n'Play, after the install that `init` asks for, where `millrace dev` starts too", async () => {
     const project = await emptyProject('yarn')
     await project.run(`${yarn} add millrace@file:$TARBALL drizzle-orm`)
-    expect(await setUp(project, yarn)).toContain('yarn add drizzle-orm pg @neondatabase/serverless')
+    expect(await setUp(project, yarn)).toContain('yarn add pg @neondatabase/serverless')
     expect(existsSync(join(project.cwd, 'node_modules'))).toBe(false)
     await expect(project.run(`${yarn} node main.js`)).rejects.toThrow(
       /drizzle-orm tried to access (pg|@neondatabase.serverless)/,
