@@ -1,10 +1,6 @@
-import type { Command } from 'commander'
-import { eventTypeFields, type EventType } from '../../base/api/event-type.ts'
-import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
-import { isObject } from '../../base/json/is-object.ts'
-import { capitalsHint, checkJson } from '../check-json.ts'
-import { placeName, readEntries } from '../files/entries.ts'
-import { openSource, type Source } from '../files/source.ts'
+import { Option, type Command } from 'commander'
+import { eventTypeFields } from '../../base/api/event-type.ts'
+import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { fieldsOf, withFields } from '../field-options.ts'
 import { connect } from '../connection.ts'
 import type { Cli } from '../io.ts'
@@ -12,6 +8,7 @@ import { printable } from '../printable.ts'
 import { cell, count, serverCommand, type Call } from '../server-command.ts'
 import { counted } from '../../base/errors/text.ts'
 import { explainInvalid, explainUndescribed, summarizeCheck } from '../../events/event-types/explain-check.ts'
+import { apply } from './apply.ts'
 import { typescriptOf } from './typescript-of.ts'
 
 const examples = `
@@ -21,11 +18,13 @@ without a schema are not checked.
 Examples:
   $ millrace types set orders order.created --schema '{"required":["total"]}'
   $ millrace types apply orders event-types.json
+  $ millrace types apply orders openapi.yaml
   $ millrace types list orders --json > event-types.json
   $ millrace types check orders
   $ millrace types generate orders > events.ts
 
-The file for \`types apply\` has one type, a JSON array of types, or one per line:
+The file for \`types apply\` is JSON or YAML: an OpenAPI or AsyncAPI document, Svix's event
+types, a map from names to JSON Schemas, or types in a list or one per line:
   {"type":"order.created","description":"…","schema":{…},"example":{…}}`
 
 /** `millrace types list | set | apply | check | remove | generate` */
@@ -61,9 +60,14 @@ export function addTypes(program: Command, cli: Cli): void {
       ),
   ).description('Create an event type, or replace its description and schema.')
   withFields(set, eventTypeFields)
-  serverCommand(types, cli, 'apply <stream> <file>', apply).description(
-    'Create or update all types in a file.',
-  )
+  serverCommand(types, cli, 'apply <stream> <file>', apply)
+    .description('Create or update all types in a file, such as the webhooks of an OpenAPI document.')
+    .addOption(
+      new Option(
+        '--body <kind>',
+        "whether a body in OpenAPI or AsyncAPI is the event's data, or an envelope with it in `data` (default: by its fields)",
+      ).choices(['data', 'envelope']),
+    )
   serverCommand(types, cli, 'check <stream>', check).description(
     'Check recent events, and exit with 1 if any breaks its schema or has an undescribed type.',
   )
@@ -113,49 +117,4 @@ async function check({ cli, client, options, list, style }: Call, stream: string
     cli.io.stderr.write(`${counted(unchecked, 'type')} had no recent event to check\n`)
   // a misspelled stream must not pass in CI
   if (types.length === 0 || undescribed !== null || types.some(({ invalid }) => invalid > 0)) cli.exitCode = 1
-}
-
-async function apply({ cli, client, options, done }: Call, stream: string, file: string): Promise<void> {
-  const types = await typesIn(await openSource(cli.io, file))
-  for (const text of types) {
-    // the format that `list` prints
-    const { type, updatedAt: _, ...fields } = JSON.parse(text) as EventType
-    try {
-      await client.eventTypes.set(stream, type, fields, options)
-    } catch (error) {
-      if (!isMillraceError(error) || error.code !== 'INVALID_INPUT') throw error
-      throw new MillraceError(error.code, `${type}: ${error.message}`, { cause: error })
-    }
-  }
-  if (types.length === 0) cli.io.stderr.write('The file has no event types.\n')
-  done({ set: types.length }, `set ${counted(types.length, 'type')} of ${cell(stream)}`)
-}
-
-/** The types of a stream have at most 4 MiB. The rest is room for indentation. */
-const maxFileBytes = 32 * 1024 * 1024
-const maxEntries = 10_000
-
-const schemaKeywords = ['$schema', '$ref', 'properties', 'required', 'items', 'allOf', 'anyOf', 'oneOf']
-
-/** Reads the whole file, so that nothing of a broken one is applied. */
-async function typesIn(source: Source): Promise<string[]> {
-  const texts: string[] = []
-  for await (const entry of readEntries(source)) {
-    if (entry.end > maxFileBytes) throw tooLarge('the file', maxFileBytes)
-    if (texts.length === maxEntries)
-      throw invalidInput('the file', `is over the limit of ${maxEntries} entries`)
-    const value = checkJson(entry.text, placeName(entry))
-    if (isObject(value) && !('schema' in value) && schemaKeywords.some((name) => name in value))
-      throw invalidInput(
-        placeName(entry),
-        'is a bare JSON Schema: wrap it as {"type":"order.created","schema":…}',
-      )
-    if (!isObject(value) || typeof value.type !== 'string')
-      throw invalidInput(
-        placeName(entry),
-        `must be an event type: {"type":…}${capitalsHint(value, ['type', 'schema'])}`,
-      )
-    texts.push(entry.text)
-  }
-  return texts
 }

@@ -1,6 +1,7 @@
 import type { StreamEventType } from '../../../events/event-types/event-types-handle.ts'
 import { text, time } from '../../../base/api/json-schema.ts'
 import { escapePointer } from '../../../base/json/validation/check.ts'
+import { mapSchema } from '../../../base/json/map-schema.ts'
 import { withoutNullable } from '../../../base/json/without-nullable.ts'
 import type { Grant } from '../../../admin/keys/api-key.ts'
 import { listAllTypes } from '../../../events/event-types/event-types-handle.ts'
@@ -57,7 +58,7 @@ function describe({ stream, type, description, deprecated, schema, example }: St
 
 /** Changes the references in a schema, so that they still work when the schema is part of the document. */
 function within(schema: object, place: string): unknown {
-  return JSON.parse(JSON.stringify(schema), (name, value: unknown) =>
-    name === '$ref' && typeof value === 'string' && /^#(?:\/|$)/.test(value) ? place + value.slice(1) : value,
+  return mapSchema(schema, (one) =>
+    typeof one.$ref === 'string' ? { ...one, $ref: one.$ref.replace(/^#(?=\/|$)/, () => place) } : one,
   )
 }

@@ -8,7 +8,7 @@ import { isInstalled } from '../../../support/installed.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { startProcess } from '../../../support/start-process.ts'
 
-const redocly = join(root, '.ci/provider-sdks/node_modules/.bin/redocly')
+export const redocly = join(root, '.ci/provider-sdks/node_modules/.bin/redocly')
 
 export const hasRedocly = isInstalled('Redocly (npm ci --prefix .ci/provider-sdks)', existsSync(redocly))
 
