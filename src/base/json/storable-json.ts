@@ -19,7 +19,7 @@ export function storableJson(text: string, field: string, isJson: boolean = fals
   else assertJsonText(text, field)
   assertSize(text, field)
   if (!text.isWellFormed()) throw invalidInput(field, 'contains an unpaired surrogate that is not escaped')
-  return trimJson(text)
+  return text.trim()
 }
 
 /** For a text that is known to be JSON. @throws JSON_TOO_DEEP, BODY_TOO_LARGE naming the field */
@@ -30,19 +30,4 @@ export function assertJsonLimits(text: string, field: string): void {
 
 function assertSize(text: string, field: string): void {
   if (isLongerThan(text, maxStoredBytes)) throw tooLarge(field, maxStoredBytes)
-}
-
-/**
- * Only removes JSON's own white space. String.trim would also remove characters that JSON doesn't allow there.
- */
-function trimJson(text: string): string {
-  let start = 0
-  let end = text.length
-  while (isSpace(text.charCodeAt(start))) start++
-  while (isSpace(text.charCodeAt(end - 1))) end--
-  return text.slice(start, end)
-}
-
-function isSpace(code: number): boolean {
-  return code === 0x20 || code === 0x09 || code === 0x0d || code === 0x0a
 }
