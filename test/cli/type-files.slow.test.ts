@@ -114,7 +114,7 @@ it.each(savedAs)('reads the webhooks of OpenAPI 3.0 as YAML in %s', async (_, sa
     { type: 'order.created', description: 'Bestellt, größer.', deprecated: true, example },
     { type: 'ping', description: 'A test.', deprecated: false, schema: null },
   ])
-  expect(err).toContain('The whole body is the data')
+  expect(err).toMatch(/The whole body is the data.*\nThe file has no schema for: ping\n/)
 })
 
 it('keeps the meaning of `nullable`, exclusive bounds, merge keys and recursive references', async () => {
@@ -276,6 +276,7 @@ it.each<[string, unknown]>([
   ['#/components/schemas/Gone points to nothing', openApi(ref('Gone'))],
   ['hook: schema', openApi(ref('A'), { A: ref('B'), B: ref('A') })],
   ['has no event types', { openapi: '3.1.0', paths: {} }],
+  ['a: deprecated', 'openapi: 3.1.0\nwebhooks: { a: { post: { deprecated: yes } } }'],
   ['is Swagger 2', { swagger: '2.0' }],
   [
     'with a JSON body',

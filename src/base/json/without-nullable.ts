@@ -11,7 +11,8 @@ export function withoutNullable<Given>(given: Given): Given {
 }
 
 /** Leaves `properties` and the like in their places, because a `$ref` may point there. */
-function allowingNull({ nullable: _, ...schema }: Schema): Schema {
+function allowingNull(given: Schema): Schema {
+  const { nullable: _, ...schema } = given
   const entries = Object.entries(schema)
   const moved = entries.filter(([name]) => strict.has(name))
   return {

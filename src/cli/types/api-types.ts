@@ -24,7 +24,7 @@ interface Message {
 }
 
 /** The fields of the format `standard`. */
-const envelopeFields = ['type', 'timestamp', 'tenant', 'data']
+const envelopeFields = new Set(['type', 'timestamp', 'tenant', 'data'])
 
 /** @throws INVALID_INPUT */
 export function apiTypes(document: Part, stream: string, kind: BodyKind | undefined): ForeignType[] {
@@ -96,7 +96,7 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
   const isSplit = choices.some((one) => fieldOf(partsOf(document, one), 'data').length > 0)
   const bodies = isSplit ? choices.map((one) => [...partsOf(document, one), ...shared]) : [shared]
   const fields = new Set(bodies.flat().flatMap(({ properties }) => Object.keys(partOf(properties))))
-  const isStandard = fields.has('type') && [...fields].every((name) => envelopeFields.includes(name))
+  const isStandard = fields.has('type') && [...fields].every((name) => envelopeFields.has(name))
   if (kind === undefined && fields.has('data') && !isStandard)
     throw invalidInput(
       `the body of ${message.name}`,
@@ -106,7 +106,7 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
   const common = {
     body,
     description: String(message.description ?? ''),
-    deprecated: message.deprecated === true,
+    deprecated: (message.deprecated ?? false) as boolean,
   }
   const examplesOf = (parts: Part[]): unknown[] =>
     [...message.examples, ...parts.flatMap(({ example, examples }) => examples ?? [example])].filter(

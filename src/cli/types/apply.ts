@@ -12,10 +12,15 @@ import { partOf } from './references.ts'
 
 const ofZod = `is code, which this command doesn't run. If it exports \`events\`, a map from names to Zod 4 schemas, run \`npx tsx -e "import { z } from 'zod'; import { events } from './events.ts'; for (const type in events) console.log(JSON.stringify({ type, schema: z.toJSONSchema(events[type], { io: 'input' }) }))" > event-types.json\`, and apply that file`
 
-const readings: Record<BodyKind, string> = {
-  data: 'The whole body is the data, as the format `raw` sends it',
-  envelope: "The body's field `data` is the data, as the format `standard` sends it",
-}
+/** What the command says about the types that it has read in a certain way. */
+const notes: [string, (type: ForeignType) => boolean][] = [
+  ['The whole body is the data, as the format `raw` sends it', ({ body }) => body === 'data'],
+  [
+    "The body's field `data` is the data, as the format `standard` sends it",
+    ({ body }) => body === 'envelope',
+  ],
+  ['The file has no schema for', lacksSchema],
+]
 
 /** `millrace types apply` */
 export async function apply(call: Call<{ body?: BodyKind }>, stream: string, file: string): Promise<void> {
@@ -41,9 +46,9 @@ export async function apply(call: Call<{ body?: BodyKind }>, stream: string, fil
       throw new MillraceError(error.code, `${type}: ${error.message}`, { cause: error })
     }
   }
-  for (const [kind, reading] of Object.entries(readings)) {
-    const read = foreign.filter(({ body }) => body === kind).map(({ type }) => cell(type))
-    if (read.length > 0) cli.io.stderr.write(`${reading}: ${firstNames(read, 5)}\n`)
+  for (const [note, holds] of notes) {
+    const read = foreign.filter(holds).map(({ type }) => cell(type))
+    if (read.length > 0) cli.io.stderr.write(`${note}: ${firstNames(read, 5)}\n`)
   }
   const set = own.length + foreign.length
   if (set === 0) cli.io.stderr.write('The file has no event types.\n')
@@ -51,14 +56,16 @@ export async function apply(call: Call<{ body?: BodyKind }>, stream: string, fil
 }
 
 /** The type to write, unless it is stored already. Fields that the file can't give, such as `onMismatch`, stay as they are. */
-function changed(
-  { body: _, ...given }: ForeignType,
-  stored: EventType[],
-): (ForeignType & Partial<EventType>)[] {
+function changed(read: ForeignType, stored: EventType[]): (ForeignType & Partial<EventType>)[] {
+  const { body: _, ...given } = read
   const old = stored.find(({ type }) => type === given.type)
   const next = { ...old, ...given }
   const meaningOf = (type: Partial<EventType>): string =>
     canonicalJson({ ...type, schema: withoutNullable(type.schema ?? {}) })
   if (old !== undefined && meaningOf(old) === meaningOf(next)) return []
-  return [Object.keys(next.schema ?? {}).length === 0 ? { ...next, schema: null } : next]
+  return [lacksSchema(next) ? { ...next, schema: null } : next]
+}
+
+function lacksSchema({ schema }: ForeignType): boolean {
+  return Object.keys(schema ?? {}).length === 0
 }

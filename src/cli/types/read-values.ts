@@ -58,7 +58,7 @@ function asJson(parsed: unknown): unknown {
     if (!isObject(value)) return value
     const entries = Object.entries(value).map(([key, inner]) => [key, merged(inner, key)])
     const { '<<': bases = [], ...own } = Object.fromEntries(entries)
-    return [bases].flat().reduce((all, base) => ({ ...base, ...all }), own)
+    return { ...Object.assign({}, ...[bases].flat().toReversed()), ...own }
   }
   return merged(parsed, 'a value')
 }

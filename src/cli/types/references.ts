@@ -41,7 +41,7 @@ export function chainOf(document: unknown, value: unknown): Part[] {
 
 /** What a value that isn't a schema refers to, with the fields beside its `$ref`. */
 export function resolved(document: unknown, value: unknown): Part {
-  return chainOf(document, value).reduce((own, target) => ({ ...target, ...own }))
+  return Object.assign({}, ...chainOf(document, value).toReversed()) as Part
 }
 
 /** A schema of a document that works on its own, in draft 2020-12. What it refers to is copied into its `$defs`. */
