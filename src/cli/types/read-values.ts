@@ -1,8 +1,9 @@
+import { Readable } from 'node:stream'
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { checkJson } from '../check-json.ts'
 import { placeName, readEntries } from '../files/entries.ts'
-import { decodeUtf8, maxValueBytes, sniffJson, type Source } from '../files/source.ts'
+import { decodeUtf8, maxValueBytes, type Source } from '../files/source.ts'
 
 /** A value of a file, and what errors call its place. */
 export interface Placed {
@@ -15,28 +16,33 @@ const maxFileBytes = 32 * 1024 * 1024
 const maxEntries = 10_000
 
 /** The values of a JSON or YAML file, or the elements of its list. It reads the whole file, so that nothing of a broken one is applied. */
-export async function readValues(file: Source): Promise<Placed[]> {
-  const { isJson, source } = await sniffJson(file)
-  if (!isJson)
-    return [await readYaml(source)].flat().map((value, at) => ({ value, place: `entry ${at + 1}` }))
+export async function readValues({ chunks }: Source): Promise<Placed[]> {
+  const parts: Uint8Array[] = []
+  let bytes = 0
+  for await (const chunk of chunks) {
+    parts.push(chunk)
+    if ((bytes += chunk.length) > maxFileBytes) break
+  }
+  const whole = Buffer.concat(parts)
+  if (/^\s*(?:[{[]|$)/.test(String(whole))) return readJson(whole)
+  return [await readYaml(whole)].flat().map((value, at) => ({ value, place: `entry ${at + 1}` }))
+}
+
+async function readJson(whole: Buffer): Promise<Placed[]> {
   const values: Placed[] = []
-  for await (const entry of readEntries(source)) {
-    if (entry.end > maxFileBytes) throw tooLarge('the file', maxFileBytes)
+  for await (const entry of readEntries({ chunks: Readable.from([whole]), totalBytes: null })) {
+    if (entry.end > maxFileBytes) break
     if (values.length === maxEntries)
       throw invalidInput('the file', `is over the limit of ${maxEntries} entries`)
     values.push({ value: checkJson(entry.text, placeName(entry)), place: placeName(entry) })
   }
+  if (whole.length > maxFileBytes) throw tooLarge('the file', maxFileBytes)
   return values
 }
 
-async function readYaml({ chunks }: Source): Promise<unknown> {
-  const parts: Uint8Array[] = []
-  let bytes = 0
-  for await (const chunk of chunks) {
-    if ((bytes += chunk.length) > maxValueBytes) throw tooLarge('the file', maxValueBytes)
-    parts.push(chunk)
-  }
-  const [text, { parseYAML }] = [decodeUtf8(parts, 'the file'), await import('confbox/yaml')]
+async function readYaml(whole: Buffer): Promise<unknown> {
+  if (whole.length > maxValueBytes) throw tooLarge('the file', maxValueBytes)
+  const [text, { parseYAML }] = [decodeUtf8([whole], 'the file'), await import('confbox/yaml')]
   try {
     return asJson(parseYAML(text))
   } catch (error) {
