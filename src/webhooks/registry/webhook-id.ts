@@ -1,5 +1,4 @@
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
-import { quickCrypto } from '../../base/ports/quick-crypto.ts'
 
 const alphabet = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
 /** 62^20 is 119 bits, so ids can't be guessed, and never collide. */
@@ -9,8 +8,7 @@ const tagCharacters = 8
 
 /** The start of a tenant's derived ids. Stored webhooks are found by those, so it must stay as it is. */
 async function tenantTag(tenant: string): Promise<string> {
-  const text = `tenant ${tenant}`
-  const hash = quickCrypto()?.hash('sha256', text) ?? (await sha256Hex(text))
+  const hash = await sha256Hex(`tenant ${tenant}`)
   const digits = Array.from({ length: tagCharacters }, (_, at) =>
     Number.parseInt(hash.slice(at * 4, at * 4 + 4), 16),
   )

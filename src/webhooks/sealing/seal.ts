@@ -1,7 +1,5 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { quickCrypto } from '../../base/ports/quick-crypto.ts'
 import { decodeBase64, encodeBase64 } from '../signing/base64.ts'
-import { quickCipher } from './quick-cipher.ts'
 
 /** Encrypts secrets for storage. */
 export interface Sealer {
@@ -92,7 +90,7 @@ export async function createSealer(
 
 interface MasterKey {
   id: string
-  encrypt(iv: Bytes, text: string, context: string): Uint8Array | Promise<Uint8Array>
+  key: CryptoKey
   decrypt: Decrypt
 }
 
@@ -107,14 +105,7 @@ async function importMasterKey(
   const hash = await crypto.subtle.digest('SHA-256', Uint8Array.from([...label, ...bytes]))
   const key = await crypto.subtle.importKey('raw', bytes, 'AES-GCM', false, ['encrypt', 'decrypt'])
   const id = encodeBase64(new Uint8Array(hash, 0, keyIdBytes))
-  return { id, encrypt: createEncrypt(bytes, key), decrypt: createDecrypt(bytes, key) }
-}
-
-function createEncrypt(bytes: Bytes, key: CryptoKey): MasterKey['encrypt'] {
-  const node = quickCrypto()
-  if (node !== undefined) return quickCipher(node, bytes).encrypt
-  return async (iv, text, context) =>
-    new Uint8Array(await crypto.subtle.encrypt(algorithm(iv, context), key, encoder.encode(text)))
+  return { id, key, decrypt: createDecrypt(bytes, key) }
 }
 
 async function deriveKey(passphrase: string, setting: string): Promise<Bytes> {
@@ -130,9 +121,10 @@ async function deriveKey(passphrase: string, setting: string): Promise<Bytes> {
   return new Uint8Array(await crypto.subtle.deriveBits(derivation, material, keyBytes * 8))
 }
 
-async function sealWith({ id, encrypt }: MasterKey, text: string, context: string): Promise<string> {
+async function sealWith({ id, key }: MasterKey, text: string, context: string): Promise<string> {
   const iv = crypto.getRandomValues(new Uint8Array(ivBytes))
-  return `v1.${id}.${encodeBase64(iv)}.${encodeBase64(await encrypt(iv, text, context))}`
+  const bytes = await crypto.subtle.encrypt(algorithm(iv, context), key, encoder.encode(text))
+  return `v1.${id}.${encodeBase64(iv)}.${encodeBase64(new Uint8Array(bytes))}`
 }
 
 function openWith(keys: MasterKey[], sealed: string, context: string): string | Promise<string> {
@@ -146,13 +138,12 @@ function openWith(keys: MasterKey[], sealed: string, context: string): string | 
   return master.decrypt({ iv, bytes }, context)
 }
 
-function portableDecrypt(raw: Bytes, key: CryptoKey): Decrypt {
-  const node = quickCrypto()
-  const quick = node && quickCipher(node, raw)
+function portableDecrypt(_: Bytes, key: CryptoKey): Decrypt {
+  // a secret may begin with a byte order mark
+  const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   return async ({ iv, bytes }, context) => {
     try {
-      if (quick !== undefined) return quick.decrypt(iv, bytes, context)
-      return new TextDecoder().decode(await crypto.subtle.decrypt(algorithm(iv, context), key, bytes))
+      return decoder.decode(await crypto.subtle.decrypt(algorithm(iv, context), key, bytes))
     } catch (cause) {
       throw broken(cause)
     }

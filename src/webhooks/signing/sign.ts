@@ -1,5 +1,6 @@
 import { encodeBase64 } from './base64.ts'
 import { importSeed, publicKeyOfSeed, sameBytes } from './ed25519.ts'
+import { createHmac } from './hmac.ts'
 import { badSecret, parseStoredSecret, type SigningKey } from './secrets.ts'
 import { endpointDigest, signedBytes, signedHead } from './signed-content.ts'
 
@@ -25,11 +26,11 @@ export type CreateSigner = (secrets: readonly string[], endpointId?: string) => 
  * @throws INVALID_INPUT (field `secret`) if there is no secret, or an invalid one
  */
 export async function createSigner(secrets: readonly string[], endpointId?: string): Promise<Signer> {
-  const keys = await Promise.all(parseSigningSecrets(secrets).map(importKey))
+  const signs = await Promise.all(parseSigningSecrets(secrets).map((parsed) => toSign(parsed, endpointId)))
   return {
     async sign(id, timestampSeconds, body) {
       const content = signedBytes(signedHead(id, timestampSeconds), body)
-      const signatures = await Promise.all(keys.map((key) => signWith(key, content, endpointId)))
+      const signatures = await Promise.all(signs.map((signOne) => signOne(content)))
       return signatures.join(' ')
     },
   }
@@ -48,29 +49,18 @@ export function assertPair(expected: Uint8Array, given: Uint8Array | null): void
   }
 }
 
-interface ImportedKey {
-  version: 'v1' | 'v1a'
-  algorithm: string
-  key: CryptoKey
-}
+type Sign = (content: Uint8Array<ArrayBuffer>) => Promise<string>
 
-async function importKey(parsed: SigningKey): Promise<ImportedKey> {
+async function toSign(parsed: SigningKey, endpointId: string | undefined): Promise<Sign> {
   if (parsed.version === 'v1') {
-    const algorithm = { name: 'HMAC', hash: 'SHA-256' }
-    const key = await crypto.subtle.importKey('raw', parsed.key, algorithm, false, ['sign'])
-    return { version: 'v1', algorithm: 'HMAC', key }
+    const hmac = await createHmac(parsed.key)
+    return async (content) => `v1,${encodeBase64(await hmac(content))}`
   }
   assertPair(await publicKeyOfSeed(parsed.seed), parsed.publicKey)
-  return { version: 'v1a', algorithm: 'Ed25519', key: await importSeed(parsed.seed) }
-}
-
-async function signWith(
-  { version, algorithm, key }: ImportedKey,
-  content: Uint8Array<ArrayBuffer>,
-  endpointId: string | undefined,
-): Promise<string> {
-  const isBound = version === 'v1a' && endpointId !== undefined
-  const signed = isBound ? await endpointDigest(endpointId, content) : content
-  const signature = await crypto.subtle.sign(algorithm, key, signed)
-  return `${isBound ? 'v2a' : version},${encodeBase64(new Uint8Array(signature))}`
+  const key = await importSeed(parsed.seed)
+  return async (content) => {
+    const signed = endpointId === undefined ? content : await endpointDigest(endpointId, content)
+    const signature = new Uint8Array(await crypto.subtle.sign('Ed25519', key, signed))
+    return `${endpointId === undefined ? 'v1a' : 'v2a'},${encodeBase64(signature)}`
+  }
 }

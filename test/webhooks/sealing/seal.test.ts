@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { nodeDecrypt } from '../../../src/webhooks/sealing/node-decrypt.ts'
 import {
   createSealer as create,
@@ -14,23 +14,10 @@ const passphrase = 'a long enough passphrase'
 /** With Node, `open` throws at once. */
 const opening = async (sealer: Sealer, sealed: string, context: string) => sealer.open(sealed, context)
 
-const asOtherRuntime = (): unknown => vi.stubGlobal('navigator', { userAgent: 'Cloudflare-Workers' })
-afterEach(() => void vi.unstubAllGlobals())
-
-it('opens on Node what another runtime has sealed, and the other way round', async () => {
-  const node = await create({ current: passphrase })
-  asOtherRuntime()
-  const web = await create({ current: passphrase })
-  expect(await node.open(await web.seal('é', 'wh_1'), 'wh_1')).toBe('é')
-  expect(await web.open(await node.seal('é', 'wh_1'), 'wh_1')).toBe('é')
-})
-
 describe.each([
   ['WebCrypto', undefined],
-  ["Node's module", undefined],
   ['Node, at once', nodeDecrypt],
-])('createSealer that decrypts with %s', (name, createDecrypt) => {
-  beforeEach(() => void (name === 'WebCrypto' && asOtherRuntime()))
+])('createSealer that decrypts with %s', (_, createDecrypt) => {
   const createSealer = (keys: SealerKeys) => create(keys, createDecrypt)
 
   it.each([base64Key(1), passphrase])('opens what it sealed, under the key %s', async (current) => {
@@ -41,7 +28,7 @@ describe.each([
         expect(isSealed(sealed)).toBe(true)
         expect(await sealer.open(sealed, 'wh_1')).toBe(text)
       }),
-      { numRuns: 30 },
+      { numRuns: 30, examples: [[''], ['\ufeffé']] },
     )
   })
 
