@@ -1,6 +1,5 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-
-const utf8 = new TextDecoder('utf-8', { fatal: true })
+import { charsetOfMark, decoderFor } from '../sending/charset.ts'
 
 /**
  * Bytes as text, without a byte order mark. Nobody signs the Content-Type, so its charset only counts for what isn't UTF-8.
@@ -11,7 +10,8 @@ export function decodeText(bytes: Uint8Array, charset: string | undefined): stri
   const named = charsetOfMark(bytes) ?? charset
   // UTF-16 is often valid UTF-8 too, but with NULs
   const text = (bytes.includes(0) ? undefined : tryToDecode(bytes)) ?? tryToDecode(bytes, named)
-  if (text === undefined) throw new MillraceError('BAD_REQUEST', 'the body is not valid in its charset')
+  // with an older compatibility date, workerd lets half a surrogate pair pass in UTF-16
+  if (!text?.isWellFormed()) throw new MillraceError('BAD_REQUEST', 'the body is not valid in its charset')
   return text
 }
 
@@ -32,19 +32,10 @@ export function withUtf8Escapes(form: string, charset: string | undefined): stri
   })
 }
 
-/** The `charset` of a Content-Type. */
-export function charsetOf(contentType: string): string | undefined {
-  return /; ?charset="?([\w.:-]{1,40})/i.exec(contentType)?.[1]
-}
-
-function charsetOfMark([first, second]: Uint8Array): string | undefined {
-  if (first === 0xff && second === 0xfe) return 'utf-16le'
-  return first === 0xfe && second === 0xff ? 'utf-16be' : undefined
-}
-
 function tryToDecode(bytes: Uint8Array, charset?: string): string | undefined {
+  const decoder = decoderFor(charset, { fatal: true })
   try {
-    return (charset === undefined ? utf8 : new TextDecoder(charset, { fatal: true })).decode(bytes)
+    return decoder.decode(bytes, { stream: charset !== undefined }) + decoder.decode()
   } catch {
     return undefined
   }

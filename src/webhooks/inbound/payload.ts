@@ -2,8 +2,9 @@ import { isLongerThan } from '../../base/errors/text.ts'
 import { tooLarge } from '../../base/errors/millrace-error.ts'
 import { parseJson } from '../../base/json/scan.ts'
 import { arraySlices, objectSlices } from '../../base/json/slices.ts'
+import { charsetOf } from '../sending/charset.ts'
 import { maxSourceBytes } from './body-memory.ts'
-import { charsetOf, decodeText, withUtf8Escapes } from './decode-text.ts'
+import { decodeText, withUtf8Escapes } from './decode-text.ts'
 import { unreadableEncoding } from './inflate.ts'
 
 /** A verified request. Its functions return undefined for what is missing or empty. */

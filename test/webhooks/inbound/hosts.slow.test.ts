@@ -53,10 +53,13 @@ it('I1, I3: workerd verifies large, compressed and Latin-1 bodies, and stops inf
     await push(Buffer.from(String(json), 'latin1'), {
       'content-type': 'application/json; charset=iso-8859-1',
     }),
+    await push(Buffer.from('\ufeffa=\ud800b', 'utf16le'), {
+      'content-type': 'application/x-www-form-urlencoded',
+    }),
     await push(gzipSync(json).subarray(0, -6), gzip),
     await push(gzipSync(Buffer.alloc(20_000_000)), gzip, json),
     await push(Buffer.from(`"${'x'.repeat(4_194_302)}"`), {}),
-  ]).toEqual([200, 200, 200, 415, 413, 200])
+  ]).toEqual([200, 200, 200, 400, 415, 413, 200])
   const { events } = await client.stream('code').read({ limit: 3 })
   expect(events.map(({ data }) => data)).toEqual(['Zoë', 'Zoë', 'Zoë'])
 })

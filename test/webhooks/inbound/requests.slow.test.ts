@@ -140,12 +140,27 @@ describe('a body', () => {
     },
   )
 
+  it.each([
+    ['json', '{"price":"5\x80"}'],
+    ['x-www-form-urlencoded', 'price=5%80'],
+  ])('I1: keeps the euro sign of %s in windows-1252', async (type, text) => {
+    const { push, post, events } = await declare('github')
+    expect(await post(push(Buffer.from(text, 'latin1'), typed(type, 'windows-1252')))).toBe(200)
+    expect((await events()).map(({ data }) => data)).toEqual([{ price: '5€' }])
+  })
+
   const bomb = Buffer.concat(Array(1000).fill(gzipSync(Buffer.alloc(1024 * 1024))))
   const brotli = brotliCompressSync(json)
   it.each([
     [413, 'the inflated body is over the limit', bomb, encoded('gzip'), json],
     [413, 'the body as JSON is over the limit', Buffer.from(`a=${'\u0001'.repeat(800_000)}`), form],
     [415, 'not valid gzip', gzip.subarray(0, -6), encoded('gzip')],
+    [
+      400,
+      'the charset that it names',
+      Buffer.from('\xef\xbb\xbfa=\xeb', 'latin1'),
+      typed('x-www-form-urlencoded', 'latin1'),
+    ],
     [415, 'encoding is br', brotli, encoded('br')],
     [415, 'encoding is br', brotli, encoded('br'), json],
     [400, 'in UTF-8 or the charset that it names', Buffer.from([0x22, 0xeb, 0x22]), typed('json', 'none')],

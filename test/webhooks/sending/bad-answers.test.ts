@@ -67,6 +67,9 @@ describe('an answer that names a charset', () => {
     ['"windows-1251"', Buffer.from('cef8e8e1eae03a2031', 'hex'), 'Ошибка: 1'],
     ['Shift_JIS', Buffer.from('83478389815b', 'hex'), 'エラー'],
     ['utf-16', Buffer.from('\ufeffОшибка 1', 'utf16le'), 'Ошибка 1'],
+    ['utf-16', Buffer.from('\ufeffОшибка 1', 'utf16le').swap16(), 'Ошибка 1'],
+    ['utf-8', Buffer.from('\ufeffОшибка 1', 'utf16le'), 'Ошибка 1'],
+    ['windows-1252', latin1('\x935 \x80\x94'), '“5 €”'],
     ['iso-8859-1', Buffer.from('really UTF-8: ü'), 'really UTF-8: ü'],
     ['unknown', latin1('aüb'), 'a\ufffdb'],
   ] as const)('is readable with %s', ([charset, bytes, text]) => {
@@ -84,6 +87,8 @@ describe('an answer that names a charset', () => {
         /: \*\*\*$/,
       )
     expect(hideIn(read('latin1', latin1(`«${password}»`)), [password])).toBe('«***»')
+    expect(hideIn(read('latin1', Buffer.from('\ufeff'), latin1(password)), [password])).toMatch(/\*\*\*$/)
+    expect(hideIn(read('windows-1252', latin1('pass\x80word')), ['pass€word'])).toBe('***')
     expect(hideIn(read('utf-16le', Buffer.from(password, 'utf16le')), [password])).toBe('***')
   })
 })
