@@ -80,7 +80,7 @@ const mayImport = {
   // what doctor, the metrics and the console report about a whole database
   health: [...ground, 'streams'],
   wakes: ['errors', 'db', 'ports'],
-  doorbell: ['errors', 'ports'],
+  doorbell: ['errors', 'json', 'ports'],
   settings: ['errors', 'names', 'schema', 'db', ...webhooks],
   // the checks of `millrace doctor` that a deployed app can run too
   findings: [...inner, 'settings'],
