@@ -1,3 +1,4 @@
+import { readUpTo } from '../../base/json/read-up-to.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { createRememberedRings } from './remembered-rings.ts'
 import {
@@ -68,16 +69,6 @@ async function authentic(
 async function readShort(request: Request): Promise<string | null> {
   if (Number(request.headers.get('content-length') ?? 0) > mostBodyBytes) return null
   if (request.body === null) return ''
-  const decoder = new TextDecoder()
-  let [text, bytes] = ['', 0]
-  // leaving a `for await` would cancel the body, which blocks its connection
-  const reader: ReadableStreamDefaultReader<Uint8Array> = request.body.getReader()
-  for (;;) {
-    const { done, value: chunk } = await reader.read()
-    if (done) break
-    bytes += chunk.length
-    if (bytes > mostBodyBytes) return null
-    text += decoder.decode(chunk, { stream: true })
-  }
-  return text + decoder.decode()
+  const bytes = await readUpTo(request.body.getReader(), mostBodyBytes)
+  return bytes === undefined ? null : new TextDecoder().decode(bytes)
 }

@@ -1,9 +1,10 @@
-import { joinBytes } from '../../base/json/join-bytes.ts'
 import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
 import { assertFields } from '../../base/errors/unknown-options.ts'
 import { isObject } from '../../base/json/is-object.ts'
+import { readUpTo } from '../../base/json/read-up-to.ts'
 import { parseJson } from '../../base/json/scan.ts'
 import { objectSlices } from '../../base/json/slices.ts'
+import { charsetOf } from '../../webhooks/sending/charset.ts'
 
 /** The limit for everything except events, because settings and offsets are short. */
 export const smallBodyBytes = 64 * 1024
@@ -34,14 +35,7 @@ export async function readBody(
   options: { maxBytes: number; ndjson?: boolean },
 ): Promise<BodyText> {
   const mediaType = mediaTypeOf(request, options.ndjson ?? false)
-  assertUnread(request)
-  const announced = Number(request.headers.get('content-length') ?? 0)
-  if (announced > options.maxBytes) {
-    const body = bodyOf(request)
-    if (body !== null) await discard(body.getReader())
-    throw tooLarge('body', options.maxBytes)
-  }
-  const bytes = await readAnnounced(request, announced, options.maxBytes, discard)
+  const bytes = await readBytes(request, options.maxBytes, discard)
   try {
     return { mediaType, text: strictUtf8.decode(bytes) }
   } catch {
@@ -52,30 +46,31 @@ export async function readBody(
 /**
  * Reads the body of a request that anybody can send. One that is over the limit is rejected at once.
  *
+ * @param onExcess gets the rest of such a body first
  * @throws BODY_TOO_LARGE, BAD_REQUEST
  */
-export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
-  assertUnread(request)
-  const announced = Number(request.headers.get('content-length'))
-  if (announced > maxBytes) throw tooLarge('body', maxBytes)
-  return readAnnounced(request, announced, maxBytes)
-}
-
-/** @param announced the Content-Length, which is within the limit */
-async function readAnnounced(
+export async function readBytes(
   request: Request,
-  announced: number,
   maxBytes: number,
   onExcess?: typeof discard,
 ): Promise<Uint8Array> {
+  assertUnread(request)
+  const announced = Number(request.headers.get('content-length'))
   // Hono's Node server has a method of its own. Any other request may be a host's, with an unpacked body of any length.
   const isFromSocket = request.arrayBuffer !== Request.prototype.arrayBuffer
-  if (!isFromSocket || !(announced > 0) || request.headers.has('transfer-encoding'))
-    return collect(bodyOf(request), maxBytes, onExcess)
-  // HTTP ends the body at that length, and this is much faster than a stream
-  const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
-  if (bytes.length > maxBytes) throw tooLarge('body', maxBytes)
-  return bytes
+  let reader: ReadableStreamDefaultReader<Uint8Array> | undefined
+  if (announced > maxBytes) reader = onExcess && bodyOf(request)?.getReader()
+  else if (isFromSocket && announced > 0 && !request.headers.has('transfer-encoding')) {
+    // HTTP ends the body at that length, and this is much faster than a stream
+    const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
+    if (bytes.length <= maxBytes) return bytes
+  } else {
+    reader = bodyOf(request)?.getReader()
+    const bytes = reader ? await fromClient(readUpTo(reader, maxBytes)) : new Uint8Array()
+    if (bytes !== undefined) return bytes
+  }
+  if (reader !== undefined) await onExcess?.(reader)
+  throw tooLarge('body', maxBytes)
 }
 
 /**
@@ -139,12 +134,9 @@ function mediaTypeOf(request: Request, ndjson: boolean): BodyText['mediaType'] {
   if (encoding !== null && encoding.toLowerCase() !== 'identity') {
     throw unsupported('content-encoding', 'compressed bodies are not supported')
   }
-  const [type = '', ...parameters] = (request.headers.get('content-type') ?? 'application/json')
-    .toLowerCase()
-    .split(';')
-    .map((part) => part.trim())
-  const charset = parameters.find((parameter) => parameter.startsWith('charset='))
-  if (charset !== undefined && !/^charset="?utf-?8"?$/.test(charset)) {
+  const contentType = request.headers.get('content-type') ?? 'application/json'
+  const type = contentType.split(';', 1)[0]!.trim().toLowerCase()
+  if (!/^utf-?8$/i.test(charsetOf(contentType) ?? 'utf-8')) {
     throw unsupported('content-type', 'the charset must be utf-8')
   }
   if (type === 'application/json' || (ndjson && type === 'application/x-ndjson')) return type
@@ -163,27 +155,6 @@ function assertUnread(request: Request): void {
 
 function unsupported(field: string, problem: string): MillraceError {
   return new MillraceError('UNSUPPORTED_MEDIA_TYPE', problem, { details: { field } })
-}
-
-async function collect(
-  body: ReadableStream<Uint8Array> | null,
-  maxBytes: number,
-  onExcess?: typeof discard,
-): Promise<Uint8Array> {
-  if (body === null) return new Uint8Array()
-  const reader = body.getReader()
-  const chunks: Uint8Array[] = []
-  let size = 0
-  for (;;) {
-    const { done, value } = await fromClient(reader.read())
-    if (done) return joinBytes(chunks, size)
-    size += value.byteLength
-    if (size > maxBytes) {
-      await onExcess?.(reader)
-      throw tooLarge('body', maxBytes)
-    }
-    chunks.push(value)
-  }
 }
 
 /** How much of a rejected body is still read. */

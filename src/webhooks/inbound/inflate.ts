@@ -1,5 +1,5 @@
 import { isMillraceError, MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
-import { joinBytes } from '../../base/json/join-bytes.ts'
+import { readUpTo } from '../../base/json/read-up-to.ts'
 
 /** The most that a compressed byte can become. */
 export const maxRatio = 1032
@@ -38,14 +38,10 @@ export async function inflate(
   }
   // a failed write also fails the read
   write().catch(() => {})
-  const parts: Uint8Array[] = []
   try {
-    for (let size = 0; ;) {
-      const { done, value } = await reader.read()
-      if (done) return joinBytes(parts, size)
-      if ((size += value.length) > maxBytes) throw tooLarge('the inflated body', maxBytes)
-      parts.push(value)
-    }
+    const inflated = await readUpTo(reader, maxBytes)
+    if (inflated === undefined) throw tooLarge('the inflated body', maxBytes)
+    return inflated
   } catch (cause) {
     isOver = true
     reader.cancel().catch(() => {})
