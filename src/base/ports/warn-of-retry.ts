@@ -17,7 +17,7 @@ export function warnOfRetry(
 }
 
 /** True at most once a minute for each source of warnings and each key. */
-export function isWarningDue(clock: Clock, source: object, key: string): boolean {
+export function isWarningDue(clock: Pick<Clock, 'now'>, source: object, key: string): boolean {
   const times = warnedAt.get(source) ?? new Map<string, number>()
   for (const [old, at] of times) if (clock.now() - at >= pauseMs) times.delete(old)
   if (times.has(key)) return false

@@ -1,4 +1,5 @@
 import type { Clock, Log } from '../../base/ports/ports.ts'
+import { isWarningDue } from '../../base/ports/warn-of-retry.ts'
 import type { SendFailure, SendResult } from './sender.ts'
 
 /** How long a webhook or a message waits after a local failure. */
@@ -27,16 +28,12 @@ export function failedLocally(result: SendResult): result is SendFailure & { rea
   return result.kind === 'error' && result.reason === 'local'
 }
 
-const quietMs = 60_000
-const warnedAt = new WeakMap<Log, number>()
-
 /** Tells the operator, at most once a minute. */
 export function warnOfLocalFailure(
   { clock, log }: { clock: Pick<Clock, 'now'>; log: Log },
   { message }: SendFailure,
 ): void {
-  if (clock.now() - (warnedAt.get(log) ?? -Infinity) < quietMs) return
-  warnedAt.set(log, clock.now())
+  if (!isWarningDue(clock, log, 'local failure')) return
   log.warn(
     { error: message },
     'This machine is out of sockets, ports or memory. Requests wait, and count as no attempt: check `ulimit -n`, and what else the process keeps open',

@@ -1,4 +1,5 @@
 import type { Clock, Log } from '../../base/ports/ports.ts'
+import { isWarningDue } from '../../base/ports/warn-of-retry.ts'
 import { warnOfIgnoredProxy } from './targets/ignored-proxy.ts'
 import { socketLimit } from './connections/node-descriptors.ts'
 import { openLazySender } from './node-lazy-sender.ts'
@@ -6,9 +7,6 @@ import type { NodeSenderOptions } from './node-sender.ts'
 import type { Sender } from './sender.ts'
 import { SocketBudget } from './connections/socket-budget.ts'
 
-const quietMs = 60_000
-/** Each drain has a new sender, but the same log. */
-const warnedAt = new WeakMap<Log, number>()
 let sockets: SocketBudget | undefined
 
 /**
@@ -28,10 +26,9 @@ export function openWarningSender(
     async send(request) {
       const result = await sender.send(request)
       if (result.kind !== 'error' || result.reason !== 'proxy') return result
-      if (clock.now() - (warnedAt.get(log) ?? -Infinity) >= quietMs) {
-        warnedAt.set(log, clock.now())
+      // each drain has a new sender, but the same log
+      if (isWarningDue(clock, log, 'proxy'))
         log.warn({ proxy }, `Requests through MILLRACE_EGRESS_PROXY fail, because ${result.message}`)
-      }
       return result
     },
   }
