@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -56,7 +57,10 @@ export async function createNeonGateway(options: NeonGatewayOptions): Promise<Ne
       .end('This is a Neon gateway: POST /sql, or a WebSocket at /v2\n')
   })
   server.on('upgrade', routes.upgrade)
-  await listen(server, host, port)
+  await once(server.listen(port, host), 'listening').catch((cause: Error) => {
+    const message = `The Neon gateway cannot listen on ${host}:${port}: ${cause.message}`
+    throw new MillraceError('INVALID_SETTING', message, { cause })
+  })
   const address = { host, port: (server.address() as AddressInfo).port }
   log.info(address, `The Neon gateway is running: set MILLRACE_NEON_GATEWAY=${host}:${address.port}`)
   return {
@@ -123,19 +127,4 @@ function refuseUpgrade(request: IncomingMessage): string | undefined {
 function refuse(socket: Duplex, status: string): void {
   socket.on('error', () => {})
   socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`)
-}
-
-function listen(server: ReturnType<typeof createServer>, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) =>
-      reject(
-        new MillraceError(
-          'INVALID_SETTING',
-          `The Neon gateway cannot listen on ${host}:${port}: ${cause.message}`,
-          { cause },
-        ),
-      ),
-    )
-    server.listen(port, host, resolve)
-  })
 }

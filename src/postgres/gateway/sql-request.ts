@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { parseUrl } from '../../base/errors/parse-url.ts'
+import { parseUrl, percentDecoded } from '../../base/errors/parse-url.ts'
 
 /** A parsed `POST /sql`. */
 export interface SqlRequest {
@@ -54,7 +54,7 @@ export async function readSqlRequest(request: IncomingMessage): Promise<SqlReque
   if (request.headers.authorization !== undefined) {
     throw new BadSqlRequest('This gateway takes no auth tokens: put the password into the connection string')
   }
-  const connection = readConnectionString(header(request, 'neon-connection-string'))
+  const connection = readConnectionString(request.headers['neon-connection-string']?.toString())
   const body = await readJson(request)
   const batch = 'queries' in body
   const asArrays = isTrue(request, 'neon-array-mode')
@@ -87,11 +87,9 @@ function readConnectionString(value: string | undefined): Connection {
 }
 
 function decode(part: string): string {
-  try {
-    return decodeURIComponent(part)
-  } catch {
-    throw new BadSqlRequest('The connection string has a malformed percent escape')
-  }
+  const decoded = percentDecoded(part)
+  if (decoded === undefined) throw new BadSqlRequest('The connection string has a malformed percent escape')
+  return decoded
 }
 
 async function readJson(request: IncomingMessage): Promise<object> {
@@ -130,7 +128,7 @@ function readStatement(value: unknown, where: string, asArrays: boolean): Statem
 
 function readBegin(request: IncomingMessage): string {
   const parts = ['BEGIN']
-  const isolation = header(request, 'neon-batch-isolation-level')
+  const isolation = request.headers['neon-batch-isolation-level']?.toString()
   if (isolation !== undefined) {
     const level = ISOLATION_LEVELS.get(isolation)
     if (level === undefined)
@@ -146,10 +144,5 @@ function readBegin(request: IncomingMessage): string {
 
 /** Neon's proxy treats every other value like a missing header. */
 function isTrue(request: IncomingMessage, name: string): boolean {
-  return header(request, name) === 'true'
-}
-
-function header(request: IncomingMessage, name: string): string | undefined {
-  const value = request.headers[name]
-  return Array.isArray(value) ? value[0] : value
+  return request.headers[name] === 'true'
 }

@@ -1,6 +1,7 @@
 import type { Grant } from '../../admin/keys/api-key.ts'
 import type { Actor } from '../../base/api/history.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { percentDecoded } from '../../base/errors/parse-url.ts'
 import { assertUser } from '../../base/names/labels.ts'
 import { single } from './query.ts'
 import type { RouteContext } from './route-context.ts'
@@ -31,17 +32,9 @@ export function actorWithUser(c: RouteContext): Actor {
       details: { field: 'user' },
     })
   assertUser(user)
-  assertUtf8(search)
+  // `URLSearchParams` would turn a name in another encoding into replacement characters
+  if (percentDecoded(search) === undefined) throw invalidInput('user', 'must be percent-encoded UTF-8')
   return { ...actor, name: user, keyName: actor.name! }
-}
-
-/** `URLSearchParams` would turn a name in another encoding into replacement characters. */
-function assertUtf8(search: string): void {
-  try {
-    decodeURIComponent(search)
-  } catch {
-    throw invalidInput('user', 'must be percent-encoded UTF-8')
-  }
 }
 
 /** An actor as a customer sees it: with the names of users, but never those of operators or their keys. */

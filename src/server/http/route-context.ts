@@ -1,5 +1,6 @@
 import type { Context, HonoRequest } from 'hono'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { percentDecoded } from '../../base/errors/parse-url.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Admitted } from './admit.ts'
 import { pathOf } from './path-below.ts'
@@ -47,7 +48,7 @@ function paramsOf(path: string, pattern: readonly string[]): Record<string, stri
   const params: Record<string, string> = {}
   for (const [at, part] of pattern.entries()) {
     const segment = segments[at] ?? ''
-    if (part.startsWith(':') && segment !== '') params[part.slice(1)] = decoded(segment)
+    if (part.startsWith(':') && segment !== '') params[part.slice(1)] = percentDecoded(segment) ?? segment
     else if (part !== segment) return undefined
   }
   return params
@@ -64,17 +65,6 @@ export function noEndpoint(): MillraceError {
 
 /** @throws BAD_REQUEST if the path isn't valid percent-encoded UTF-8 */
 export function assertReadablePath(url: string): void {
-  try {
-    if (url.includes('%')) decodeURIComponent(new URL(url).pathname)
-  } catch {
+  if (url.includes('%') && percentDecoded(new URL(url).pathname) === undefined)
     throw new MillraceError('BAD_REQUEST', 'the path is not valid percent-encoded UTF-8')
-  }
-}
-
-function decoded(segment: string): string {
-  try {
-    return decodeURIComponent(segment)
-  } catch {
-    return segment
-  }
 }

@@ -1,5 +1,6 @@
 import type { BasicAuth } from '../../base/api/webhook-auth.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { percentDecoded } from '../../base/errors/parse-url.ts'
 import { assertText } from '../../base/names/labels.ts'
 import { encodeBase64 } from '../signing/base64.ts'
 
@@ -18,11 +19,9 @@ export function splitUserinfo(text: string): { url: string; userinfo?: string } 
 export function readUserinfo(userinfo: string, field: string): BasicAuth {
   assertText(userinfo, field, 2048)
   const [username = '', ...rest] = userinfo.split(':').map((part) => {
-    try {
-      return decodeURIComponent(part.replace(/%(?![\da-f]{2})/gi, '%25'))
-    } catch {
-      throw invalidInput(field, 'has credentials that are not UTF-8: write % as %25')
-    }
+    const decoded = percentDecoded(part.replace(/%(?![\da-f]{2})/gi, '%25'))
+    if (decoded === undefined) throw invalidInput(field, 'has credentials that are not UTF-8: write % as %25')
+    return decoded
   })
   return checkedBasicAuth({ type: 'basic', username, password: rest.join(':') }, field)
 }

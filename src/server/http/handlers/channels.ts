@@ -2,7 +2,7 @@ import { notificationBody } from '../../../base/api/bodies.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { channelRoutes } from '../../../base/api/routes/channels.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import type { Clock } from '../../../base/ports/ports.ts'
+import { endsWithin } from '../../../base/ports/deadline.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions, ChannelPort, ChannelValue } from '../context.ts'
 import type { Handler, Handlers } from '../resource.ts'
@@ -39,7 +39,8 @@ function listen(options: AppOptions): Handler<'GET /v1/channels/:channel'> {
     const signal = AbortSignal.any([left.signal, c.req.raw.signal])
     const listener = open(c.req.param('channel'), { signal })
     try {
-      await standing(listener.ready, options.ports.clock)
+      // if the connection is being restored, `reconnected` reports when it works
+      if (await endsWithin(options.ports.clock, readyMs, listener.ready)) await listener.ready
       return serverSentEvents(options, c, (ended) => toSource(listener, ended, left))
     } catch (error) {
       left.abort()
@@ -48,14 +49,6 @@ function listen(options: AppOptions): Handler<'GET /v1/channels/:channel'> {
       if (c.req.method === 'HEAD') left.abort()
     }
   }
-}
-
-/** Rejects like `ready`. If the connection is being restored, `reconnected` reports when it works. */
-function standing(ready: Promise<void>, clock: Clock): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.setTimeout(resolve, readyMs)
-    ready.then(resolve, reject).finally(() => clock.clearTimeout(timer))
-  })
 }
 
 function toSource(

@@ -1,7 +1,7 @@
 import type { Hono } from 'hono'
 import { testReceiverRoutes } from '../../../base/api/routes/receiver.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
-import type { Clock } from '../../../base/ports/ports.ts'
+import { sleep } from '../../../base/ports/sleep.ts'
 import { gateOf } from '../admit.ts'
 import { readBody } from '../body.ts'
 import type { AppOptions } from '../context.ts'
@@ -30,7 +30,7 @@ const maxBodyBytes = 1_200_000
 export function receiverRoutes(app: Hono, options: AppOptions): void {
   const { clock } = options.ports
   const received: Received[] = []
-  const waiting = new Set<() => void>()
+  let arrival = new AbortController()
   let last = 0
   const handlers: Handlers<typeof testReceiverRoutes> = {
     async 'POST /receiver'(c) {
@@ -38,7 +38,8 @@ export function receiverRoutes(app: Hono, options: AppOptions): void {
       const headers = Object.fromEntries(c.req.raw.headers)
       received.push({ number: ++last, at: clock.date().toISOString(), headers, body })
       if (received.length > maxKept) received.shift()
-      for (const wake of waiting) wake()
+      arrival.abort()
+      arrival = new AbortController()
       return c.body(null, 204)
     },
     'GET /v1/receiver': async (c, query) => {
@@ -47,26 +48,9 @@ export function receiverRoutes(app: Hono, options: AppOptions): void {
       if (seconds < 0 || seconds > maxWaitSeconds)
         throw invalidInput('wait', `must be 0 to ${maxWaitSeconds} seconds`)
       if (last <= after && seconds > 0)
-        await woken(waiting, { clock, waitMs: seconds * 1000, signal: c.req.raw.signal })
+        await sleep(clock, seconds * 1000, AbortSignal.any([arrival.signal, c.req.raw.signal]))
       return c.json({ received: received.filter(({ number }) => number > after), last })
     },
   }
   resource(app, testReceiverRoutes, handlers, { ...options, gate: gateOf(app, options) })
-}
-
-function woken(
-  waiting: Set<() => void>,
-  { clock, waitMs, signal }: { clock: Clock; waitMs: number; signal: AbortSignal },
-): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      waiting.delete(end)
-      signal.removeEventListener('abort', end)
-      clock.clearTimeout(timer)
-      resolve()
-    }
-    const timer = clock.setTimeout(end, waitMs)
-    waiting.add(end)
-    signal.addEventListener('abort', end)
-  })
 }

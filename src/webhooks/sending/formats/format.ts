@@ -117,10 +117,5 @@ function attributesOf({ id, type, key, tenant, publishedAt, streamName }: EventT
  */
 function encodeHeaderValue(value: string): string {
   // toWellFormed: half a surrogate pair has no UTF-8
-  return value.toWellFormed().replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeCharacter)
-}
-
-function encodeCharacter(character: string): string {
-  const bytes = new TextEncoder().encode(character)
-  return Array.from(bytes, (byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`).join('')
+  return value.toWellFormed().replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeURIComponent)
 }

@@ -1,5 +1,5 @@
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import { parseUrl, pastedUrl } from '../../../base/errors/parse-url.ts'
+import { parseUrl, pastedUrl, percentDecoded } from '../../../base/errors/parse-url.ts'
 
 /** An HTTP proxy that opens tunnels. */
 export interface EgressProxy {
@@ -13,8 +13,8 @@ export interface EgressProxy {
 export function readEgressProxy(text: string, setting: string): EgressProxy {
   const url = parseUrl(pastedUrl(text))
   if (url !== undefined && /^https?:$/.test(url.protocol) && url.pathname + url.search + url.hash === '/') {
-    const credentials = decoded(`${url.username}:${url.password}`)
-    if (credentials !== null)
+    const credentials = percentDecoded(`${url.username}:${url.password}`)
+    if (credentials !== undefined)
       return { origin: url.origin, credentials: credentials === ':' ? null : credentials }
   }
   throw new MillraceError(
@@ -22,12 +22,4 @@ export function readEgressProxy(text: string, setting: string): EgressProxy {
     `${setting} must be an http or https address without a path, such as http://user:password@proxy.example.com:3128. Percent-encode special characters in the password`,
     { details: { setting } },
   )
-}
-
-function decoded(text: string): string | null {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return null
-  }
 }
