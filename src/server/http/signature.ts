@@ -1,3 +1,4 @@
+import { createHmac } from '../../webhooks/signing/hmac.ts'
 import { base64urlnopad } from '@scure/base'
 import { sameText } from '../../webhooks/signing/same-text.ts'
 
@@ -6,11 +7,8 @@ type Purpose = 'session' | 'login' | 'token'
 
 /** Returns the text with a signature that uses the root key. A new root key invalidates all of them. */
 export async function sign(text: string, purpose: Purpose, rootKey: string): Promise<string> {
-  const algorithm = { name: 'HMAC', hash: 'SHA-256' }
-  const secret = bytesOf(`millrace-${purpose}:${rootKey}`)
-  const key = await crypto.subtle.importKey('raw', secret, algorithm, false, ['sign'])
-  const signature = new Uint8Array(await crypto.subtle.sign('HMAC', key, bytesOf(text)))
-  return `${text}.${base64urlnopad.encode(signature)}`
+  const hmac = await createHmac(bytesOf(`millrace-${purpose}:${rootKey}`))
+  return `${text}.${base64urlnopad.encode(await hmac(bytesOf(text)))}`
 }
 
 /** The text of a result of {@link sign}; undefined: its signature is wrong. */

@@ -1,3 +1,4 @@
+import { base64 } from '@scure/base'
 import type { ChallengeOutcome } from '../../base/api/delivery.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { ClaimedWebhook } from '../engine/claim/claim.ts'
@@ -5,7 +6,6 @@ import { notPrepared } from '../engine/attempt/format-failure.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { openSecret } from '../sealing/stored-secret.ts'
 import { describeAnswer, describeError } from '../sending/failure-text.ts'
-import { encodeBase64 } from '../signing/base64.ts'
 import { challengeResponse } from '../signing/challenge.ts'
 import { sameText } from '../signing/same-text.ts'
 import { parseVerifyingSecret, publicKeyOf } from '../signing/secrets.ts'
@@ -22,7 +22,7 @@ export async function challengeWebhook(
   id: string,
   parts: ProbeParts & { sealer: Sealer | null },
 ): Promise<ChallengeOutcome> {
-  const challenge = encodeBase64(crypto.getRandomValues(new Uint8Array(32)))
+  const challenge = base64.encode(crypto.getRandomValues(new Uint8Array(32)))
   const probe = { type: 'millrace.challenge', dataText: '{}', headers: { 'webhook-challenge': challenge } }
   const { webhook, result } = await sendProbe(db, id, parts, probe)
   const error = await problemOf(result, webhook, parts.sealer, challenge)

@@ -1,5 +1,6 @@
+import { base64 } from '@scure/base'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { decodeBase64, encodeBase64 } from '../signing/base64.ts'
+import { decodeBase64 } from '../signing/base64.ts'
 
 /** Encrypts secrets for storage. */
 export interface Sealer {
@@ -104,7 +105,7 @@ async function importMasterKey(
   const label = encoder.encode('millrace key id')
   const hash = await crypto.subtle.digest('SHA-256', Uint8Array.from([...label, ...bytes]))
   const key = await crypto.subtle.importKey('raw', bytes, 'AES-GCM', false, ['encrypt', 'decrypt'])
-  const id = encodeBase64(new Uint8Array(hash, 0, keyIdBytes))
+  const id = base64.encode(new Uint8Array(hash, 0, keyIdBytes))
   return { id, key, decrypt: createDecrypt(bytes, key) }
 }
 
@@ -124,7 +125,7 @@ async function deriveKey(passphrase: string, setting: string): Promise<Bytes> {
 async function sealWith({ id, key }: MasterKey, text: string, context: string): Promise<string> {
   const iv = crypto.getRandomValues(new Uint8Array(ivBytes))
   const bytes = await crypto.subtle.encrypt(algorithm(iv, context), key, encoder.encode(text))
-  return `v1.${id}.${encodeBase64(iv)}.${encodeBase64(new Uint8Array(bytes))}`
+  return `v1.${id}.${base64.encode(iv)}.${base64.encode(new Uint8Array(bytes))}`
 }
 
 function openWith(keys: MasterKey[], sealed: string, context: string): string | Promise<string> {

@@ -1,8 +1,8 @@
+import { base64 } from '@scure/base'
 import type { BasicAuth } from '../../base/api/webhook-auth.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { percentDecoded } from '../../base/errors/parse-url.ts'
 import { assertText } from '../../base/names/labels.ts'
-import { encodeBase64 } from '../signing/base64.ts'
 
 /** Cuts `user:password@` out of a URL. With a later `@`, it is unclear where the password ends, so the URL stays as it is. */
 export function splitUserinfo(text: string): { url: string; userinfo?: string } {
@@ -36,5 +36,5 @@ export function checkedBasicAuth(auth: BasicAuth, field: string): BasicAuth {
 
 /** The value of the `authorization` header. */
 export function basicHeader({ username, password }: Omit<BasicAuth, 'type'>): string {
-  return `Basic ${encodeBase64(new TextEncoder().encode(`${username}:${password}`))}`
+  return `Basic ${base64.encode(new TextEncoder().encode(`${username}:${password}`))}`
 }

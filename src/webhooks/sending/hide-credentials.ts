@@ -1,4 +1,4 @@
-import { encodeBase64 } from '../signing/base64.ts'
+import { base64 } from '@scure/base'
 import type { SendResult } from './sender.ts'
 import { readingsOf } from './unescape.ts'
 
@@ -55,10 +55,10 @@ function partsOf(whole: string): string[] {
 
 function spellingsOf(secret: string): string[] {
   const bytes = new TextEncoder().encode(secret)
-  const base64 = encodeBase64(bytes)
-  const unpadded = base64.replaceAll('=', '')
+  const padded = base64.encode(bytes)
+  const unpadded = padded.replaceAll('=', '')
   // `atob` gives its bytes as Latin-1, which is also how many servers read them
-  return [secret, atob(base64), base64, unpadded, unpadded.replaceAll('+', '-').replaceAll('/', '_')]
+  return [secret, atob(padded), padded, unpadded, unpadded.replaceAll('+', '-').replaceAll('/', '_')]
 }
 
 /** The start and end of each occurrence. */

@@ -1,7 +1,5 @@
 import { base64 } from '@scure/base'
 
-export const encodeBase64 = base64.encode
-
 /**
  * Decodes canonical base64, or returns null. `atob` also accepts missing padding, white space and stray bits at the
  * end, so the same key could be written in many ways.

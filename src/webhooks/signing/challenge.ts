@@ -1,6 +1,6 @@
 // Source: Standard Webhooks, the extension "Webhook endpoint verification".
+import { base64 } from '@scure/base'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import { encodeBase64 } from './base64.ts'
 import { createHmac } from './hmac.ts'
 import type { VerifyingKey } from './secrets.ts'
 import { readHeader, type HeadersLike } from './webhook-headers.ts'
@@ -24,7 +24,7 @@ export async function challengeResponse(
     key.version === 'v1' ? key.key : Uint8Array.of(...key.publicKey, ...encoder.encode(`.${endpointId}`)),
   )
   const prove = await createHmac(await derive(encoder.encode('wev-v1')))
-  return `${key.version === 'v1' ? 'v1' : 'v2a'},${encodeBase64(await prove(encoder.encode(challenge)))}`
+  return `${key.version === 'v1' ? 'v1' : 'v2a'},${base64.encode(await prove(encoder.encode(challenge)))}`
 }
 
 /** The answer to a request with these headers; null: it is no challenge. */

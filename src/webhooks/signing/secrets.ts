@@ -1,5 +1,6 @@
+import { base64 } from '@scure/base'
 import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
-import { decodeBase64, encodeBase64 } from './base64.ts'
+import { decodeBase64 } from './base64.ts'
 import { publicKeyOfSeed } from './ed25519.ts'
 
 /** The signature schemes of Standard Webhooks: HMAC-SHA256, and two with ed25519, which use the same keys. */
@@ -91,7 +92,7 @@ export function textSecret(text: string | undefined): string {
   if (typeof text !== 'string' || text === '') throw badSecret('is missing: is its environment variable set?')
   const bytes = text.startsWith(prefixes.shared) ? decodeBase64(text.slice(prefixes.shared.length)) : null
   if (bytes !== null && bytes.length >= sharedBytes.min && bytes.length <= sharedBytes.max) return text
-  return prefixes.text + encodeBase64(new TextEncoder().encode(text))
+  return prefixes.text + base64.encode(new TextEncoder().encode(text))
 }
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -104,15 +105,15 @@ export function secretText(stored: string): string {
 /** Creates a random secret: 32 bytes for v1, otherwise an ed25519 pair. */
 export async function generateSecret(version: SignatureVersion): Promise<GeneratedSecret> {
   const random = crypto.getRandomValues(new Uint8Array(generatedBytes))
-  if (version === 'v1') return { secret: prefixes.shared + encodeBase64(random), publicKey: null }
+  if (version === 'v1') return { secret: prefixes.shared + base64.encode(random), publicKey: null }
   const publicKey = await publicKeyOfSeed(random)
   const pair = new Uint8Array(2 * ed25519Bytes)
   pair.set(random)
   pair.set(publicKey, ed25519Bytes)
   return {
     // libraries for v2a only accept the seed
-    secret: prefixes.signing + encodeBase64(version === 'v2a' ? random : pair),
-    publicKey: prefixes.verifying + encodeBase64(publicKey),
+    secret: prefixes.signing + base64.encode(version === 'v2a' ? random : pair),
+    publicKey: prefixes.verifying + base64.encode(publicKey),
   }
 }
 
@@ -124,7 +125,7 @@ export async function generateSecret(version: SignatureVersion): Promise<Generat
 export async function publicKeyOf(secret: string): Promise<string | null> {
   const key = parseStoredSecret(secret)
   if (key.version === 'v1') return null
-  return prefixes.verifying + encodeBase64(await publicKeyOfSeed(key.seed))
+  return prefixes.verifying + base64.encode(await publicKeyOfSeed(key.seed))
 }
 
 /** The error for invalid secrets. */

@@ -1,4 +1,4 @@
-import { encodeBase64 } from './base64.ts'
+import { base64 } from '@scure/base'
 import { importSeed, publicKeyOfSeed, sameBytes } from './ed25519.ts'
 import { createHmac } from './hmac.ts'
 import { badSecret, parseStoredSecret, type SigningKey } from './secrets.ts'
@@ -54,13 +54,13 @@ type Sign = (content: Uint8Array<ArrayBuffer>) => Promise<string>
 async function toSign(parsed: SigningKey, endpointId: string | undefined): Promise<Sign> {
   if (parsed.version === 'v1') {
     const hmac = await createHmac(parsed.key)
-    return async (content) => `v1,${encodeBase64(await hmac(content))}`
+    return async (content) => `v1,${base64.encode(await hmac(content))}`
   }
   assertPair(await publicKeyOfSeed(parsed.seed), parsed.publicKey)
   const key = await importSeed(parsed.seed)
   return async (content) => {
     const signed = endpointId === undefined ? content : await endpointDigest(endpointId, content)
     const signature = new Uint8Array(await crypto.subtle.sign('Ed25519', key, signed))
-    return `${endpointId === undefined ? 'v1a' : 'v2a'},${encodeBase64(signature)}`
+    return `${endpointId === undefined ? 'v1a' : 'v2a'},${base64.encode(signature)}`
   }
 }

@@ -1,3 +1,4 @@
+import { answerFields } from '../../../webhooks/sending/answer-text.ts'
 import { lru } from 'tiny-lru'
 import type { JsonSafe } from '../../../base/errors/millrace-error.ts'
 import { sameText } from '../../../webhooks/signing/same-text.ts'
@@ -72,12 +73,8 @@ function problemOf(result: SendResult, challenge: string): Reason | null {
 }
 
 function echoes(body: string, challenge: string): boolean {
-  try {
-    const { challenge: given } = JSON.parse(body) as { challenge?: unknown }
-    return typeof given === 'string' && sameText(given, challenge)
-  } catch {
-    return false
-  }
+  const given = answerFields(body).challenge
+  return typeof given === 'string' && sameText(given, challenge)
 }
 
 /**

@@ -1,6 +1,5 @@
-import { hex } from '@scure/base'
+import { base64, hex } from '@scure/base'
 import type { HmacSettings } from '../../../base/api/source.ts'
-import { encodeBase64 } from '../../signing/base64.ts'
 import { createHmac } from '../../signing/hmac.ts'
 import { sameText } from '../../signing/same-text.ts'
 import { signedBytes } from '../../signing/signed-content.ts'
@@ -23,7 +22,7 @@ export async function hmacSigner(
 ): Promise<(timestamp: string, body: Uint8Array) => Promise<string>> {
   const hmac = await createHmac(encoder.encode(secret), algorithm)
   const head = content.slice(0, -'{body}'.length)
-  const encode = encoding === 'base64' ? encodeBase64 : hex.encode
+  const encode = encoding === 'base64' ? base64.encode : hex.encode
   return async (timestamp, body) =>
     encode(await hmac(signedBytes(head.replace('{timestamp}', timestamp), body)))
 }

@@ -1,6 +1,5 @@
-import { hex } from '@scure/base'
+import { base64, hex } from '@scure/base'
 import { parseUrl } from '../../../base/errors/parse-url.ts'
-import { encodeBase64 } from '../../signing/base64.ts'
 import { createHmac } from '../../signing/hmac.ts'
 import { sameText } from '../../signing/same-text.ts'
 import { need, noMatch, refuse } from '../../signing/verify.ts'
@@ -27,7 +26,7 @@ export async function twilioVerifier(secrets: readonly string[]): Promise<Verifi
       let hashed = 0
       for (const address of spellingsOf(addresses)) {
         const content = encoder.encode(address + fields)
-        for (const hmac of hmacs) if (sameText(encodeBase64(await hmac(content)), given)) return
+        for (const hmac of hmacs) if (sameText(base64.encode(await hmac(content)), given)) return
         if ((hashed += content.length) > maxHashedBytes) break
       }
       throw refuse(

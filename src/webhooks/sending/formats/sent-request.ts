@@ -1,6 +1,6 @@
+import { base64 } from '@scure/base'
 import type { SentRequest } from '../../../base/api/delivery.ts'
 import { isLongerThan } from '../../../base/errors/text.ts'
-import { encodeBase64 } from '../../signing/base64.ts'
 import { hideIn, hideInAnswer } from '../hide-credentials.ts'
 import type { SendResult } from '../sender.ts'
 
@@ -57,7 +57,7 @@ function spellingsOf(secret: string): string[] {
 }
 
 function base64Of(text: string): string {
-  return encodeBase64(new TextEncoder().encode(text))
+  return base64.encode(new TextEncoder().encode(text))
 }
 
 /**
