@@ -4,7 +4,7 @@ import type { EventType, JsonSchema } from '../../base/api/event-type.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { budgetFor, type Budget, type Mistake } from '../../base/json/validation/check.ts'
-import { compileSchema, type Validate } from '../../base/json/validation/compile-schema.ts'
+import { compileStored, type Validate } from '../../base/json/validation/compile-schema.ts'
 import { findRepeatedName } from '../../base/json/validation/repeated-name.ts'
 
 /** The check for the data of an event type. */
@@ -66,7 +66,7 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   const checks = new Map<string, TypeCheck>()
   let size = row.types.length
   for (const [type, schema, onMismatch] of types) {
-    const validate = compileSchema(schema)
+    const validate = compileStored(schema)
     size += validate.patternBytes
     checks.set(type, { mistakeIn: checkOfText(validate), onMismatch })
   }

@@ -211,15 +211,16 @@ export function assertEventType(type: string, fields: Partial<EventTypeFields>):
 
 /** Checks the schema and the example, and returns them as they are stored. */
 export async function jsonOf({ schema = null, example = null }: Partial<EventTypeFields>) {
+  const stored = { schema: storedText(schema, 'schema'), example: storedText(example, 'example') }
   let patternBytes = 0
   if (schema !== null) {
     const validate = compileSchema(schema)
     ;({ patternBytes } = validate)
-    const mistake = validate(example)
+    const mistake = validate(JSON.parse(stored.example ?? 'null'))
     if (example !== null && mistake !== null)
       throw invalidInput(`example${mistake.path}`, `breaks the schema: it ${mistake.problem}`)
   }
-  return { schema: storedText(schema, 'schema'), example: storedText(example, 'example'), patternBytes }
+  return { ...stored, patternBytes }
 }
 
 function storedText(value: unknown, field: string): string | null {

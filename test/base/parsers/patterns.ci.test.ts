@@ -70,6 +70,25 @@ describe('a pattern', () => {
     expect(() => compileSchema({ pattern })).toThrow(cause)
   })
 
+  it('gives the same result for the same steps, whatever it remembers', () => {
+    const texts = ['ab-12', 'ab12', 'äb-12', 'ab-1ä', '', 'a b-1', `${'a'.repeat(300)}-1`]
+    const outcomes = (count: number): [boolean, number][][] => {
+      let steps = 0
+      const pattern = createPattern(String.raw`^[^-]{1,300}\b-\d+$`, (more) => void (steps += more))
+      return Array.from({ length: count }, () =>
+        texts.map((text): [boolean, number] => {
+          steps = 0
+          return [pattern.test(text), steps]
+        }),
+      )
+    }
+    const [first, again] = outcomes(2)
+    expect(first!.map(([matches]) => matches)).toEqual([true, false, true, false, false, true, true])
+    expect(again).toEqual(first)
+    // each of these fills its own memory, and together they fill that of all patterns
+    for (let count = 0; count < 30; count++) expect(outcomes(1)).toEqual([first])
+  })
+
   it.each(['^(?=(a+)+$)', String.raw`^(a*)*\1$`])('%s gives up instead of running for years', (pattern) => {
     expect(compileSchema({ pattern })(`${'a'.repeat(60)}!`)?.problem).toMatch(/too large or too deep/)
   })

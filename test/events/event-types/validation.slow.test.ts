@@ -1,7 +1,7 @@
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { compileSchema } from '../../../src/base/json/validation/compile-schema.ts'
+import { compileSchema, compileStored } from '../../../src/base/json/validation/compile-schema.ts'
 import { budgetFor } from '../../../src/base/json/validation/check.ts'
 import { findRepeatedName } from '../../../src/base/json/validation/repeated-name.ts'
 import { schema, shared, value, type Schema } from './support/schemas.ts'
@@ -187,6 +187,19 @@ describe('the check of a value against its schema', () => {
     const [mistakeIn, budget] = [compileSchema(schema), budgetFor(values.length)]
     for (const one of values) mistakeIn(one, budget)
     expect(process.cpuUsage(before).user / 1000).toBeLessThan(5000)
+  })
+
+  it('refuses hundreds of Unicode properties in a new schema, but loads them from a stored one', () => {
+    const letters = (count: number): Schema => ({ pattern: String.raw`\p{L}`.repeat(count) })
+    expect(mistakeOf(letters(200), 'ä'.repeat(200))).toBeNull()
+    expect(() => compileSchema(letters(300))).toThrow('schema is too large')
+    expect(compileStored(letters(300))('ä'.repeat(300))).toBeNull()
+  })
+
+  it('sums up the problems of very many alternatives', () => {
+    const anyOf = Array.from({ length: 1000 }, (_, index) => ({ const: index }))
+    expect(mistakeOf({ anyOf: anyOf.slice(0, 2) }, 'x')).toBe(' must be 0, or must be 1')
+    expect(mistakeOf({ anyOf }, 'x')).toBe(' matches none of the alternatives')
   })
 
   it.each(['a{1000000000}', '(?:){1000000000}', '(?:a{999}){999}'])(

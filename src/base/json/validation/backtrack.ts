@@ -57,7 +57,7 @@ function step(search: Search, part: Part, at: number, captures: Captures, rest: 
       return
     }
     case 'assertion':
-      if (part.holds(points[at - 1] ?? Number.NaN, points[at] ?? Number.NaN)) rest(at, captures)
+      if (part.holds(points[at - 1] ?? -1, points[at] ?? -1)) rest(at, captures)
       return
     case 'sequence':
       return inSequence(search, part.parts, 0, rest)(at, captures)

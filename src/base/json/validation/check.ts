@@ -12,6 +12,9 @@ export interface Mistake {
  */
 export type Seen = Set<string | number> | null
 
+/** How many steps it takes to add to a large set, such as {@link Seen}. */
+export const seenSteps = 6
+
 /**
  * How much work the checks may still do. A step takes about 50 ns, so that all of it takes a fraction of a second.
  */
@@ -27,16 +30,43 @@ export function budgetFor(values: number): Budget {
   return { steps: 5_000_000 + values * 1_000 }
 }
 
-/** Returns the first mistake in a value; null: none. */
-export type Check = (value: unknown, seen: Seen) => Mistake | null
+/** Reports work. @throws RangeError if it is too much */
+export type Spend = (steps: number) => void
 
-export function mistake(problem: string): Mistake {
-  return { path: '', problem }
+/** A mistake whose path isn't written yet. Most are never shown, because another alternative matches. */
+export interface Failure {
+  problem: string
+  /** The member or item that has the mistake; null: the value itself. */
+  within: [name: string | number, Failure] | null
+  pathLength: number
+}
+
+/** Returns the first mistake in a value; null: none. */
+export type Check = (value: unknown, seen: Seen) => Failure | null
+
+export function mistake(problem: string): Failure {
+  return { problem, within: null, pathLength: 0 }
 }
 
 /** Turns a mistake in a member or an item into a mistake in the object or list. */
-export function below(name: string | number, { path, problem }: Mistake): Mistake {
-  return { path: `/${escapePointer(name)}${path}`, problem }
+export function below(name: string | number, inner: Failure): Failure {
+  return { problem: inner.problem, within: [name, inner], pathLength: inner.pathLength + `/${name}`.length }
+}
+
+/** Writes the path of a mistake. */
+export function withPath({ problem, within }: Failure): Mistake {
+  let path = ''
+  for (let step = within; step !== null; step = step[1].within) path += `/${escapePointer(step[0])}`
+  return { path, problem }
+}
+
+const namesOfWide = new WeakMap<object, string[]>()
+
+/** `Object.keys` of an object that never changes. V8 sorts those of a wide object anew for each call. */
+export function namesOf(value: object): string[] {
+  const names = namesOfWide.get(value) ?? Object.keys(value)
+  if (names.length > 100) namesOfWide.set(value, names)
+  return names
 }
 
 /** Escapes a name for a JSON pointer. */

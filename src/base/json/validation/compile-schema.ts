@@ -1,6 +1,17 @@
 import { invalidInput } from '../../errors/millrace-error.ts'
 import { isObject } from '../is-object.ts'
-import { all, budgetFor, mistake, type Budget, type Check, type Mistake } from './check.ts'
+import {
+  all,
+  budgetFor,
+  mistake,
+  namesOf,
+  seenSteps,
+  withPath,
+  type Budget,
+  type Check,
+  type Mistake,
+  type Spend,
+} from './check.ts'
 import { keywords, lastKeywords } from './keywords.ts'
 
 /** A JSON Schema (2020-12). */
@@ -31,28 +42,40 @@ const unsupported: Record<string, string> = {
 
 /**
  * Returns a function that finds the first mistake in a parsed JSON value. It works without `eval`, and its time
- * grows in proportion to the value. (An interpreter would take fifty times as long for an ordinary event, and
- * minutes for a long list with unique items.) A value that takes too long to check counts as a mistake.
+ * grows in proportion to the value. A value that takes too long to check counts as a mistake.
  *
  * @throws INVALID_INPUT for an invalid schema; `details.field` is the path of the mistake, such as
  *   `schema/properties`
  */
 export function compileSchema(schema: JsonSchema): Validate {
+  const validate = compileWithin(schema, budgetFor(1).steps)
+  const budget = budgetFor(1)
+  if ([null, 0, '', [], {}].some((value) => validate(value, budget)?.problem === tooMuch))
+    throw invalidInput(root, 'refers to itself endlessly')
+  return validate
+}
+
+/** Like {@link compileSchema}, for a schema that was accepted once. No limit keeps it from loading. */
+export function compileStored(schema: JsonSchema): Validate {
+  return compileWithin(schema, Number.MAX_SAFE_INTEGER)
+}
+
+function compileWithin(schema: JsonSchema, maxSteps: number): Validate {
   const made = new Map<object, Check>()
   const anchors = new Map<unknown, unknown>([['', schema]])
   const references: (() => void)[] = []
-  let budget = budgetFor(1)
+  let budget: Budget = { steps: maxSteps }
 
   function compile(given: unknown, place: string): Check {
     if (given === true) return fine
-    if (given === false) return () => mistake('is not allowed')
+    if (given === false) return () => notAllowed
     if (!isObject(given)) throw invalidInput(place, 'must be a schema: an object, true or false')
     const known = made.get(given)
     if (known !== undefined) return known
     assertSupported(given, place)
     if (given.$anchor !== undefined) anchors.set(given.$anchor, given)
     const [first, last] = [checksOf(given, place, keywords), checksOf(given, place, lastKeywords)]
-    const strict = last.length === 0 ? all(first) : withLast(all(first), all(last))
+    const strict = last.length === 0 ? all(first) : withLast(all(first), all(last), spend)
     const check = counted(given.nullable === true ? orNull(strict) : strict)
     made.set(given, check)
     return check
@@ -100,31 +123,30 @@ export function compileSchema(schema: JsonSchema): Validate {
   }
 
   const check = compileAll()
-  const patternBytes = budgetFor(1).steps - budget.steps
+  const patternBytes = maxSteps - budget.steps
   const run = (value: unknown, given = budgetFor(1)): Mistake | null => {
     budget = given
     try {
-      return check(value, null)
+      const found = check(value, null)
+      return found && withPath(found)
     } catch (error) {
       // our own, or a stack overflow
-      if (error instanceof RangeError) return mistake(tooMuch)
+      if (error instanceof RangeError) return { path: '', problem: tooMuch }
       throw error
     }
   }
-  const validate: Validate = Object.assign(run, { patternBytes })
-  if ([null, 0, '', [], {}].some((value) => validate(value)?.problem === tooMuch))
-    throw invalidInput(root, 'refers to itself endlessly')
-  return validate
+  return Object.assign(run, { patternBytes })
 }
 
 const tooMuch = 'is too large or too deep to be checked'
+const notAllowed = mistake('is not allowed')
 const fine: Check = () => null
 
 /** The number of steps that a keyword may take for a value. */
 function sizeOf(value: unknown): number {
   if (typeof value === 'string') return value.length >> 4
   if (Array.isArray(value)) return value.length
-  return isObject(value) ? Object.keys(value).length : 0
+  return isObject(value) ? namesOf(value).length : 0
 }
 
 function assertSupported(schema: object, at: string): void {
@@ -140,10 +162,11 @@ function orNull(check: Check): Check {
 }
 
 /** Runs the ordinary checks first, then those for what is left unevaluated. */
-function withLast(first: Check, last: Check): Check {
+function withLast(first: Check, last: Check, spend: Spend): Check {
   return (value, seen) => {
     const own = new Set<string | number>()
     const found = first(value, own) ?? last(value, own)
+    spend(own.size * seenSteps)
     if (found === null && seen !== null) for (const name of own) seen.add(name)
     return found
   }

@@ -1,10 +1,11 @@
 import { parseUrl } from '../../errors/parse-url.ts'
+import type { Spend } from './check.ts'
 
-type FormatCheck = (text: string) => boolean
+type FormatCheck = (text: string, spend: Spend) => boolean
 
 /**
  * The formats that are checked; JSON Schema treats all others as remarks. Each check takes linear time for any
- * text. They accept what Zod, Valibot and ArkType accept for the types that they give these formats.
+ * text, or spends the rest. They accept what Zod, Valibot and ArkType accept for the types that they give these formats.
  */
 const formats: Record<string, FormatCheck> = {
   date: isDate,
@@ -13,18 +14,18 @@ const formats: Record<string, FormatCheck> = {
   email: (text) => isAddress(text) && isHostname(text.slice(text.indexOf('@') + 1)),
   hostname: isHostname,
   ipv4: (text) => /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text),
-  ipv6: (text) =>
-    /^[\da-f:.]{2,45}(?:%[\w.]+)?$/i.test(text) && parseUrl(`http://[${text.split('%')[0]}]/`) !== undefined,
-  uri: (text) => parseUrl(text) !== undefined,
+  ipv6: (text, spend) =>
+    /^[\da-f:.]{2,45}(?:%[\w.]+)?$/i.test(text) && isUrl(`http://[${text.split('%')[0]}]/`, spend),
+  uri: isUrl,
   uuid: (text) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text),
 }
 
 /** Beside a pattern for the whole text, which says more exactly what forms there are. */
 const withPattern: Record<string, FormatCheck> = {
   ...formats,
-  'date-time': (text) =>
+  'date-time': (text, spend) =>
     /^.{10}t\d\d:\d\d:\d\d(?:\.\d+)?(?:z|[+-]\d\d:\d\d)$/i.test(text)
-      ? formats['date-time']!(text)
+      ? formats['date-time']!(text, spend)
       : /^[+-]?\d{4}/.test(text),
   email: isAddress,
   hostname: (text) => isHostname(text.replace(/\.$/, '')),
@@ -38,8 +39,18 @@ export function formatCheck(name: string, pattern: unknown): FormatCheck | undef
 
 /** What is wrong with a text that fails the check of its format. */
 export function formatProblem(name: string, text: string): string {
-  const lacksZone = name.endsWith('time') && formats[name]!(`${text}Z`)
+  const lacksZone = name.endsWith('time') && formats[name]!(`${text}Z`, () => {})
   return `must be a valid ${name}${lacksZone ? ': add a time zone, such as Z or +01:00' : ''}`
+}
+
+function isUrl(text: string, spend: Spend): boolean {
+  // these schemes convert their host to Punycode, in quadratic time
+  const host = /^\W*(?:https?|wss?|ftp|file):[/\\]*([^/?#]*)/i.exec(text.replace(/[\t\n\r]+/g, ''))?.[1] ?? ''
+  spend(10 + text.length / 2 + host.length ** 2 / 32)
+  if (parseUrl(text) !== undefined) return true
+  // the parser has thrown an error
+  spend(300)
+  return false
 }
 
 function isAddress(text: string): boolean {

@@ -1,7 +1,17 @@
 import { invalidInput } from '../../errors/millrace-error.ts'
 import { canonicalJson } from '../canonical-json.ts'
 import { isObject } from '../is-object.ts'
-import { all, below, mistake, type Check, type Seen } from './check.ts'
+import {
+  all,
+  below,
+  mistake,
+  namesOf,
+  seenSteps,
+  type Check,
+  type Failure,
+  type Seen,
+  type Spend,
+} from './check.ts'
 import { formatCheck, formatProblem } from './formats.ts'
 import { createPattern, type Pattern } from './pattern.ts'
 
@@ -15,8 +25,8 @@ export interface Place {
   compile(schema: unknown, at: string): Check
   /** The check of the schema that `$ref` names. */
   refer(ref: string, at: string): Check
-  /** Reports work beyond looking at a value once. @throws RangeError if it is too much */
-  spend(steps: number): void
+  /** For work beyond looking at a value once. */
+  spend: Spend
 }
 
 type Keyword = (given: unknown, place: Place) => Check
@@ -51,32 +61,33 @@ const isMultiple = limit((value, step) => {
 }, 'a multiple of')
 
 /** A limit for the size of texts, lists or objects. */
-function sizeLimit(sizeOf: (value: unknown) => number, most: boolean, noun: string): Keyword {
+function sizeLimit(sizeOf: (value: unknown, spend: Spend) => number, most: boolean, noun: string): Keyword {
   return (given, place) => {
     assertForm(given, size, place, 'a whole number')
     const words = `must have at ${most ? 'most' : 'least'} ${given} ${noun}`
     return (value) => {
-      const size = sizeOf(value)
+      const size = sizeOf(value, place.spend)
       return most ? (size > given ? mistake(words) : null) : size < given ? mistake(words) : null
     }
   }
 }
 
 // NaN, for values that the keyword doesn't apply to, is neither too large nor too small
-const lengthOf = (value: unknown): number => {
+const lengthOf = (value: unknown, spend: Spend): number => {
   if (!isText(value)) return Number.NaN
+  spend(value.length >> 4)
   let length = 0
-  for (const _ of value) length++
+  for (let index = 0; index < value.length; length++) index += value.codePointAt(index)! > 0xffff ? 2 : 1
   return length
 }
 const itemsOf = (value: unknown): number => (Array.isArray(value) ? value.length : Number.NaN)
-const membersOf = (value: unknown): number => (isObject(value) ? Object.keys(value).length : Number.NaN)
+const membersOf = (value: unknown): number => (isObject(value) ? namesOf(value).length : Number.NaN)
 
 /** Checks the members of objects with the check that `checkOf` returns. */
 function overMembers(checkOf: (name: string, seen: Seen) => Check | null | undefined): Check {
   return (value, seen) => {
     if (!isObject(value)) return null
-    for (const name of Object.keys(value)) {
+    for (const name of namesOf(value)) {
       const found = checkOf(name, seen)?.(value[name], null)
       if (found) return below(name, found)
       if (found === null) seen?.add(name)
@@ -98,9 +109,25 @@ function overItems(checkOf: (index: number, seen: Seen) => Check | null | undefi
   }
 }
 
+/** One of a keyword's many checks. It costs steps even if it has nothing to do. */
+function charged(check: Check, { spend }: Place, steps = 1): Check {
+  return (value, seen) => {
+    spend(steps)
+    return check(value, seen)
+  }
+}
+
+/** Runs a check for objects that have a member. */
+function ifPresent(name: string, check: Check, place: Place): Check {
+  return charged(
+    (value, seen) => (isObject(value) && Object.hasOwn(value, name) ? check(value, seen) : null),
+    place,
+  )
+}
+
 function listOf(given: unknown, place: Place): Check[] {
   if (!Array.isArray(given) || given.length === 0) throw invalidInput(place.at, 'must be a list of schemas')
-  return given.map((schema, index) => place.compile(schema, `${place.at}/${index}`))
+  return given.map((schema, index) => charged(place.compile(schema, `${place.at}/${index}`), place))
 }
 
 function mapOf(given: unknown, place: Place): Map<string, Check> {
@@ -125,35 +152,41 @@ function patternOf(given: unknown, place: Place): Pattern {
 }
 
 /** Tries a schema, and keeps what it has evaluated only if the value matches. */
-function attempt(check: Check, value: unknown, seen: Seen) {
+function attempt(check: Check, value: unknown, seen: Seen, { spend }: Place): Failure | null {
   const own: Seen = seen && new Set()
   const found = check(value, own)
+  if (own !== null) spend(2 + own.size * seenSteps)
   if (found === null && own !== null) for (const name of own) seen?.add(name)
   return found
 }
 
-/** Like {@link canonicalJson}, but the time counts towards the budget. */
-function textOf(value: unknown, spend: Place['spend']): string {
-  const text = canonicalJson(value)
-  spend(text.length)
+/** A text that is the same for equal values. Unlike {@link canonicalJson}, it stops when the budget runs out. */
+function textOf(value: unknown, spend: Spend): string {
+  let text: string
+  if (Array.isArray(value)) text = `[${value.map((item) => textOf(item, spend)).join()}]`
+  else if (isObject(value)) {
+    const names = namesOf(value)
+    spend(3 + names.length * Math.log2(1 + names.length))
+    const members = names.toSorted().map((name) => `${textOf(name, spend)}:${textOf(value[name], spend)}`)
+    text = `{${members.join()}}`
+  } else text = JSON.stringify(value ?? null)
+  spend(2 + text.length / 16)
   return text
 }
 
 function oneOfValues(choices: unknown[], { spend }: Place): Check {
   const [plain, structured] = [new Set(choices), new Set<string>()]
-  for (const choice of choices) if (typeof choice === 'object') structured.add(canonicalJson(choice))
+  for (const choice of choices) if (typeof choice === 'object') structured.add(textOf(choice, () => {}))
   const words =
     choices.length === 1
       ? canonicalJson(choices[0])
       : `one of ${choices.map((choice) => canonicalJson(choice)).join(', ')}`
-  return (value) => {
-    const known =
-      plain.has(value) ||
-      (typeof value === 'object' && structured.size > 0 && structured.has(textOf(value, spend)))
-    return known
+  const failure = mistake(`must be ${words.length > 200 ? 'one of the values that are allowed' : words}`)
+  return (value) =>
+    plain.has(value) ||
+    (typeof value === 'object' && structured.size > 0 && structured.has(textOf(value, spend)))
       ? null
-      : mistake(`must be ${words.length > 200 ? 'one of the values that are allowed' : words}`)
-  }
+      : failure
 }
 
 const typeNames = new Set(['string', 'number', 'integer', 'boolean', 'object', 'array', 'null'])
@@ -173,7 +206,7 @@ export const keywords: Record<string, Keyword> = {
   $defs: definitions,
   definitions,
   type(given, place) {
-    const names = [given].flat()
+    const names = [...new Set([given].flat())]
     if (names.length === 0 || !names.every((name) => typeNames.has(name as string)))
       throw invalidInput(place.at, `must be one or more of ${[...typeNames].join(', ')}`)
     const words = `must be of type ${names.join(' or ')}`
@@ -199,13 +232,14 @@ export const keywords: Record<string, Keyword> = {
   maxLength: sizeLimit(lengthOf, true, 'characters'),
   pattern(given, place) {
     const pattern = patternOf(given, place)
-    return (value) => (!isText(value) || pattern.test(value) ? null : mistake(`must match ${pattern.source}`))
+    const failure = mistake(`must match ${pattern.source}`)
+    return (value) => (!isText(value) || pattern.test(value) ? null : failure)
   },
   format(given, place) {
     assertForm(given, isText, place, 'a text')
     const matches = formatCheck(given, place.schema.pattern)
     return (value) =>
-      !isText(value) || matches?.(value) !== false ? null : mistake(formatProblem(given, value))
+      !isText(value) || matches?.(value, place.spend) !== false ? null : mistake(formatProblem(given, value))
   },
   minItems: sizeLimit(itemsOf, false, 'items'),
   maxItems: sizeLimit(itemsOf, true, 'items'),
@@ -213,8 +247,9 @@ export const keywords: Record<string, Keyword> = {
   maxProperties: sizeLimit(membersOf, true, 'members'),
   required(given, place) {
     assertForm(given, texts, place, 'a list of names')
+    const names = [...new Set(given)]
     return (value) => {
-      const missing = isObject(value) ? given.find((name) => !Object.hasOwn(value, name)) : undefined
+      const missing = isObject(value) ? names.find((name) => !Object.hasOwn(value, name)) : undefined
       return missing === undefined ? null : below(missing, mistake('is missing'))
     }
   },
@@ -223,7 +258,7 @@ export const keywords: Record<string, Keyword> = {
     return all(
       Object.entries(given).map(([name, names]) => {
         const check = keywords.required!(names, { ...place, at: `${place.at}/${name}` })
-        return (value, seen) => (isObject(value) && Object.hasOwn(value, name) ? check(value, seen) : null)
+        return ifPresent(name, charged(check, place, (names as string[]).length), place)
       }),
     )
   },
@@ -232,6 +267,7 @@ export const keywords: Record<string, Keyword> = {
     (value) => {
       if (given !== true || !Array.isArray(value)) return null
       const known = new Set<unknown>()
+      spend(value.length * seenSteps)
       for (const [index, item] of value.entries()) {
         known.add(typeof item === 'object' || isText(item) ? textOf(item, spend) : item)
         if (known.size <= index) return below(index, mistake('is there twice'))
@@ -250,7 +286,11 @@ export const keywords: Record<string, Keyword> = {
     return all(
       Array.from(mapOf(given, place), ([text, check]) => {
         const pattern = patternOf(text, place)
-        return overMembers((name) => (pattern.test(name) ? check : null))
+        const matching = overMembers((name) => {
+          place.spend(1)
+          return pattern.test(name) ? check : null
+        })
+        return charged(matching, place)
       }),
     )
   },
@@ -267,7 +307,7 @@ export const keywords: Record<string, Keyword> = {
   propertyNames(given, place) {
     const check = place.compile(given, place.at)
     return (value) => {
-      for (const name of isObject(value) ? Object.keys(value) : []) {
+      for (const name of isObject(value) ? namesOf(value) : []) {
         const found = check(name, null)
         if (found !== null) return below(name, mistake(`has a name that ${found.problem}`))
       }
@@ -293,7 +333,9 @@ export const keywords: Record<string, Keyword> = {
       assertForm(count, size, place, 'with whole numbers')
     return (value, seen) => {
       if (!Array.isArray(value)) return null
-      const fitting = value.flatMap((item, index) => (check(item, null) === null ? [index] : []))
+      const fitting: number[] = []
+      for (let index = 0; index < value.length; index++)
+        if (check(value[index], null) === null) fitting.push(index)
       for (const index of fitting) seen?.add(index)
       if (fitting.length < (least as number)) return mistake(`must contain ${String(least)} that match`)
       return fitting.length > (most as number)
@@ -307,19 +349,19 @@ export const keywords: Record<string, Keyword> = {
     return (value, seen) => {
       const found = []
       for (const check of checks) {
-        const one = attempt(check, value, seen)
+        const one = attempt(check, value, seen, place)
         // continue, because the other schemas may evaluate more
         if (one === null && seen === null) return null
         if (one !== null) found.push(one)
       }
-      return found.length < checks.length ? null : closest(found)
+      return found.length < checks.length ? null : closest(found, place)
     }
   },
   oneOf(given, place) {
     const checks = listOf(given, place)
     return (value, seen) => {
-      const found = checks.flatMap((check) => attempt(check, value, seen) ?? [])
-      if (found.length === checks.length) return closest(found)
+      const found = checks.map((check) => attempt(check, value, seen, place)).filter((one) => one !== null)
+      if (found.length === checks.length) return closest(found, place)
       return found.length === checks.length - 1 ? null : mistake('matches more than one alternative')
     }
   },
@@ -331,18 +373,10 @@ export const keywords: Record<string, Keyword> = {
     const [condition, then, otherwise] = ['if', 'then', 'else'].map((name) =>
       place.compile(place.schema[name] ?? true, place.at.replace(/if$/, name)),
     ) as [Check, Check, Check]
-    return (value, seen) => (attempt(condition, value, seen) === null ? then : otherwise)(value, seen)
+    return (value, seen) => (attempt(condition, value, seen, place) === null ? then : otherwise)(value, seen)
   },
-  dependentSchemas(given, place) {
-    return all(
-      Array.from(
-        mapOf(given, place),
-        ([name, check]): Check =>
-          (value, seen) =>
-            isObject(value) && Object.hasOwn(value, name) ? check(value, seen) : null,
-      ),
-    )
-  },
+  dependentSchemas: (given, place) =>
+    all(Array.from(mapOf(given, place), ([name, check]) => ifPresent(name, check, place))),
 }
 
 /** The last keywords: they apply to what all others have left unevaluated. */
@@ -358,9 +392,12 @@ export const lastKeywords: Record<string, Keyword> = {
 }
 
 /** If all alternatives fail, the one that got furthest was probably meant. */
-function closest(found: readonly { path: string; problem: string }[]) {
-  const deepest = found.reduce((best, one) => (one.path.length > best.path.length ? one : best))
-  return deepest.path === ''
-    ? mistake(Array.from(new Set(found.map(({ problem }) => problem))).join(', or '))
-    : deepest
+function closest(found: readonly Failure[], { spend }: Place): Failure {
+  const deepest = found.reduce((best, one) => (one.pathLength > best.pathLength ? one : best))
+  if (deepest.within !== null) return deepest
+  // nested alternatives would double the message at each level
+  const length = found.reduce((sum, { problem }) => sum + problem.length, 0)
+  if (length > 4000) return mistake('matches none of the alternatives')
+  spend(4 + length / 16)
+  return mistake(Array.from(new Set(found.map(({ problem }) => problem))).join(', or '))
 }

@@ -1,7 +1,7 @@
 /** Whether a part of a pattern takes a character. */
 export type Accepts = (point: number) => boolean
 
-/** Whether an assertion holds between two characters; NaN stands for the beginning and the end. */
+/** Whether an assertion holds between two characters; -1 stands for the beginning and the end. */
 export type Holds = (before: number, after: number) => boolean
 
 /** A part of a regular expression. */
@@ -43,12 +43,15 @@ const unicodeToken = new RegExp(
   'gu',
 )
 
-const isWord = (point: number): boolean => /^\w$/.test(point >= 0 ? String.fromCodePoint(point) : '')
+const wordCodes = Array.from({ length: 128 }, (_, code) => /\w/.test(String.fromCharCode(code)))
+
+/** Whether `\w` matches a character. */
+export const isWord = (point: number): boolean => point >= 0 && point < 128 && wordCodes[point]!
 const isBoundary: Holds = (before, after) => isWord(before) !== isWord(after)
 
 const assertions = new Map<string, Holds>([
-  ['^', (before) => Number.isNaN(before)],
-  ['$', (_, after) => Number.isNaN(after)],
+  ['^', (before) => before < 0],
+  ['$', (_, after) => after < 0],
   ['\\b', isBoundary],
   ['\\B', (before, after) => !isBoundary(before, after)],
 ])
@@ -143,8 +146,10 @@ function referenceOf(text: string, groups: readonly string[]): Part {
 
 /** What an escape, a class or a character matches. The results for ordinary characters are computed once. */
 function characters(text: string, unicode: boolean): Accepts {
+  const own = text.codePointAt(0)!
+  if (!/^[.[\\]/.test(text)) return (point) => point === own
   const one = new RegExp(`^${text}$`, unicode ? 'u' : '')
   const isOne: Accepts = (point) => one.test(String.fromCodePoint(point))
-  const known = Array.from({ length: 128 }, (_, point) => isOne(point))
-  return (point) => known[point] ?? isOne(point)
+  const known: boolean[] = []
+  return (point) => (point < 128 ? (known[point] ??= isOne(point)) : isOne(point))
 }

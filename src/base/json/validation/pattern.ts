@@ -1,5 +1,6 @@
 import { backtrack } from './backtrack.ts'
-import { parsePattern, type Part, type Repeat, type Syntax } from './pattern-syntax.ts'
+import type { Spend } from './check.ts'
+import { isWord, parsePattern, type Part, type Repeat, type Syntax } from './pattern-syntax.ts'
 
 /**
  * Regular expressions that take bounded time for any pattern and any text. JavaScript's engine tries one path after
@@ -19,11 +20,12 @@ interface State {
   /** Takes a character that it accepts. */
   accepts: ((point: number) => boolean) | undefined
   /**
-   * Takes no character, but only holds between certain characters; NaN stands for the beginning and the end.
+   * Takes no character, but only holds between certain characters; -1 stands for the beginning and the end.
    */
   holds: ((before: number, after: number) => boolean) | undefined
   /** The round in which it was last reached. */
   round: number
+  id: number
 }
 
 /**
@@ -31,7 +33,8 @@ interface State {
  */
 const stateSteps = 100
 
-type Spend = (steps: number) => void
+/** The same for a Unicode property, such as `\p{L}`, which JavaScript expands to hundreds of ranges. */
+const propertySteps = 20_000
 
 /**
  * Compiles a regular expression of JavaScript.
@@ -40,6 +43,7 @@ type Spend = (steps: number) => void
  * @throws SyntaxError if it is invalid
  */
 export function createPattern(source: string, spend: Spend): Pattern {
+  spend((source.match(/\\p\{/gi)?.length ?? 0) * propertySteps)
   const syntax = parsePattern(source)
   if (syntax.isRegular) return linearPattern(syntax, spend)
   spend(syntax.tokenCount * stateSteps)
@@ -48,10 +52,11 @@ export function createPattern(source: string, spend: Spend): Pattern {
 
 /** Creates the states that lead to `end`, and returns the first. */
 function statesOf(root: Part, end: State, spend: Spend): State {
+  let made = 0
   // all of one form, and no larger than need be: there may be many thousands
   function state(next: State[], accepts?: State['accepts'], holds?: State['holds']): State {
     spend(stateSteps)
-    return { next, accepts, holds, round: 0 }
+    return { next, accepts, holds, round: 0, id: made++ }
   }
 
   function before(next: State, part: Part): State {
@@ -88,44 +93,101 @@ function statesOf(root: Part, end: State, spend: Spend): State {
   return before(end, root)
 }
 
+/** The states that a text has led to. It remembers where each ASCII character has led from here. */
+interface Position {
+  ways: readonly State[]
+  before: number
+  /** The work of getting here. It is spent each time, so that no result depends on what is remembered. */
+  steps: number
+  /** Whether the pattern matches; null: that depends on the rest of the text. */
+  matches: boolean | null
+  /** By the character's code; 128 is the end of the text. Null: this position isn't remembered. */
+  next: (Position | undefined)[] | null
+}
+
+/** How many positions a pattern remembers, and how many all patterns do together. Each takes about 1 KB. */
+const [maxPositions, maxOfAll] = [200, 5000]
+/** Once the memory is full, it is emptied after so many texts that found no room. */
+const maxMisses = 500_000
+/** The positions of each pattern, by its first state. */
+let memory = { positions: new WeakMap<State, Map<string, Position>>(), size: 0, misses: 0 }
+
 function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern {
-  const end: State = { next: [], accepts: undefined, holds: undefined, round: 0 }
+  const end: State = { next: [], accepts: undefined, holds: undefined, round: 0, id: -1 }
   const start = statesOf(root, end, spend)
+  /** A stack of the states that are left to visit. It is used again, to allocate less for each character. */
+  const open: State[] = []
   let round = 0
 
-  /** The states before the next character; null: a match is complete. */
-  function follow(ways: State[], before: number, after: number): State[] | null {
-    round++
-    const reading: State[] = []
+  function advance({ ways: last, before }: Position, point: number): Position {
+    // a match may begin anywhere
+    open[0] = start
+    let top = 1
+    for (const way of last) open[top++] = way
+    const ways: State[] = []
     let steps = 1
-    for (let way = ways.pop(); way !== undefined; way = ways.pop()) {
+    let asked = 0
+    round++
+    while (top > 0) {
+      const way = open[--top]!
       if (way.round === round) continue
-      steps += 0.25
+      // many states no longer fit into the processor's cache
+      steps += steps > 64 ? 1 : 0.25
       way.round = round
-      if (way === end) return null
-      if (way.accepts !== undefined) reading.push(way)
-      else if (way.holds?.(before, after) !== false) for (const next of way.next) ways.push(next)
+      // whoever tests a text has paid for a few steps
+      if (way === end)
+        return { ways: [], before: point, steps: Math.max(0, steps - 3), matches: true, next: null }
+      if (way.accepts === undefined) {
+        if (way.holds?.(before, point) !== false) for (const next of way.next) open[top++] = next
+        continue
+      }
+      // beyond ASCII, each state asks a RegExp
+      if (point > 127 && ++asked > 2) steps += steps > 64 ? 5 : 1.5
+      if (point >= 0 && way.accepts(point)) ways.push(way.next[0]!)
     }
-    spend(steps)
-    return reading
+    return { ways, before: point, steps, matches: point >= 0 ? null : false, next: null }
   }
 
   return {
     source,
     test(text) {
-      let ways: State[] = []
-      let before = Number.NaN
-      for (let index = 0; ;) {
-        const point = unicode ? (text.codePointAt(index) ?? Number.NaN) : text.charCodeAt(index)
-        // a match may begin anywhere
-        ways.push(start)
-        const reading = follow(ways, before, point)
-        if (reading === null) return true
-        if (Number.isNaN(point)) return false
-        ways = reading.flatMap((way) => (way.accepts!(point) ? way.next : []))
-        before = point
+      const known = memory.positions.get(start) ?? new Map<string, Position>()
+      if (known.size === 0) memory.positions.set(start, known)
+      let at = known.get('') ?? { ways: [], before: -1, steps: 0, matches: null, next: null }
+      if (at.next === null && hasRoom(known)) remember(known, '', at)
+      for (let index = 0; at.matches === null;) {
+        const point = index < text.length ? (unicode ? text.codePointAt(index)! : text.charCodeAt(index)) : -1
+        const slot = point < 0 ? 128 : point < 128 ? point : 129
+        const { next } = at
+        at = next?.[slot] ?? advance(at, point)
+        if (at.next === null && next !== null && slot <= 128 && at.ways.length <= 32 && hasRoom(known)) {
+          at = next[slot] = remember(known, nameOf(at), at)
+        }
+        spend(at.steps)
         index += point > 0xffff ? 2 : 1
       }
+      return at.matches
     },
   }
+}
+
+/** Positions of one name continue alike: assertions only ask whether the last character belongs to a word. */
+function nameOf({ ways, before, steps, matches }: Position): string {
+  return `${steps} ${matches} ${isWord(before)} ${ways.map(({ id }) => id).join()}`
+}
+
+function hasRoom(known: Map<string, Position>): boolean {
+  if (memory.size < maxOfAll) return known.size < maxPositions
+  if (++memory.misses > maxMisses) memory = { positions: new WeakMap(), size: 0, misses: 0 }
+  return false
+}
+
+/** Returns the remembered position of that name, which is the given one if there was none. */
+function remember(known: Map<string, Position>, name: string, position: Position): Position {
+  if (!known.has(name)) {
+    memory.size++
+    position.next = []
+    known.set(name, position)
+  }
+  return known.get(name)!
 }

@@ -1,5 +1,5 @@
 import { endOfString, skipSpace } from '../scan.ts'
-import { below, mistake, type Mistake } from './check.ts'
+import { escapePointer, type Mistake } from './check.ts'
 
 const [quote, colon, comma] = [0x22, 0x3a, 0x2c]
 const [openBrace, openBracket, closeBrace, closeBracket] = [0x7b, 0x5b, 0x7d, 0x5d]
@@ -28,7 +28,10 @@ export function findRepeatedName(text: string): Mistake | null {
       if (around?.names && text.charCodeAt(skipSpace(text, end)) === colon) {
         around.current = nameIn(text.slice(at, end))
         if (around.names.has(around.current))
-          return path.reduceRight((found, { current }) => below(current, found), mistake('occurs twice'))
+          return {
+            path: path.map(({ current }) => `/${escapePointer(current)}`).join(''),
+            problem: 'occurs twice',
+          }
         around.names.add(around.current)
       }
       at = end - 1
