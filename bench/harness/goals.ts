@@ -215,6 +215,8 @@ export const goals: readonly Goal[] = [
     'start',
     20,
   ),
+  { ...figure('P157', "a batch with Zod's patterns", 'schemas-patterns', 'cpu', 3), against: ['no schema'] },
+  { ...figure('P157', 'as above, with events of 2 KB', 'schemas-large', 'cpu', 3), against: ['no schema'] },
   figure('P131', 'rings of a Worker, at 30 events a second', 'worker-rings', 'rings', 0.3),
   { ...figure('P132', "an isolate's first publish", 'worker-first', 'cpu', 2), against: ['bare'] },
   ...Object.entries({ '10s': '10 s', '20min': '20 minutes' }).flatMap(([id, time]) => [

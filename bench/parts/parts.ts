@@ -25,6 +25,7 @@ import { publish } from './publish.ts'
 import { queues } from './queues.ts'
 import { receipts } from './receipts.ts'
 import { retention } from './retention.ts'
+import { schemas } from './schemas.ts'
 import { serverless } from './serverless.ts'
 import { farSteps, steps } from './steps.ts'
 import { workerCosts } from './worker-costs.ts'
@@ -40,6 +41,7 @@ export const parts: readonly Part[] = [
   loneEvent,
   installedWeight,
   publish,
+  schemas,
   tables,
   retention,
   consumersPart,

@@ -32,7 +32,7 @@ export const comparisons: Record<string, Row[]> = {
 export const topics: Record<string, string[]> = {
   transactions: ['installed-transactions', 'commits'],
   requests: ['installed-webhooks', 'lone-event'],
-  events: ['publish', 'tables', 'retention'],
+  events: ['publish', 'schemas', 'tables', 'retention'],
   consumers: ['consumers'],
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
