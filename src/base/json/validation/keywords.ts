@@ -287,7 +287,7 @@ export const keywords: Record<string, Keyword> = {
       Array.from(mapOf(given, place), ([text, check]) => {
         const pattern = patternOf(text, place)
         const matching = overMembers((name) => {
-          place.spend(1)
+          place.spend(4)
           return pattern.test(name) ? check : null
         })
         return charged(matching, place)

@@ -94,23 +94,23 @@ function statesOf(root: Part, end: State, spend: Spend): State {
 }
 
 /** The states that a text has led to. It remembers where each ASCII character has led from here. */
-interface Position {
+interface StateSet {
   ways: readonly State[]
   before: number
   /** The work of getting here. It is spent each time, so that no result depends on what is remembered. */
   steps: number
   /** Whether the pattern matches; null: that depends on the rest of the text. */
   matches: boolean | null
-  /** By the character's code; 128 is the end of the text. Null: this position isn't remembered. */
-  next: (Position | undefined)[] | null
+  /** By the character's code; 128 is the end of the text. Null: this set isn't remembered. */
+  next: (StateSet | undefined)[] | null
 }
 
-/** How many positions a pattern remembers, and how many all patterns do together. Each takes about 1 KB. */
-const [maxPositions, maxOfAll] = [200, 5000]
+/** How many sets a pattern remembers, and how many all patterns do together. Each takes about 1 KB. */
+const [maxSets, maxOfAll] = [200, 5000]
 /** Once the memory is full, it is emptied after so many texts that found no room. */
 const maxMisses = 500_000
-/** The positions of each pattern, by its first state. */
-let memory = { positions: new WeakMap<State, Map<string, Position>>(), size: 0, misses: 0 }
+/** The sets of each pattern, by its first state. */
+let memory = { sets: new WeakMap<State, Map<string, StateSet>>(), size: 0, misses: 0 }
 
 function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern {
   const end: State = { next: [], accepts: undefined, holds: undefined, round: 0, id: -1 }
@@ -119,7 +119,7 @@ function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern
   const open: State[] = []
   let round = 0
 
-  function advance({ ways: last, before }: Position, point: number): Position {
+  function advance({ ways: last, before }: StateSet, point: number): StateSet {
     // a match may begin anywhere
     open[0] = start
     let top = 1
@@ -151,8 +151,8 @@ function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern
   return {
     source,
     test(text) {
-      const known = memory.positions.get(start) ?? new Map<string, Position>()
-      if (known.size === 0) memory.positions.set(start, known)
+      const known = memory.sets.get(start) ?? new Map<string, StateSet>()
+      if (known.size === 0) memory.sets.set(start, known)
       let at = known.get('') ?? { ways: [], before: -1, steps: 0, matches: null, next: null }
       if (at.next === null && hasRoom(known)) remember(known, '', at)
       for (let index = 0; at.matches === null;) {
@@ -171,23 +171,23 @@ function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern
   }
 }
 
-/** Positions of one name continue alike: assertions only ask whether the last character belongs to a word. */
-function nameOf({ ways, before, steps, matches }: Position): string {
+/** Sets of one name continue alike: assertions only ask whether the last character belongs to a word. */
+function nameOf({ ways, before, steps, matches }: StateSet): string {
   return `${steps} ${matches} ${isWord(before)} ${ways.map(({ id }) => id).join()}`
 }
 
-function hasRoom(known: Map<string, Position>): boolean {
-  if (memory.size < maxOfAll) return known.size < maxPositions
-  if (++memory.misses > maxMisses) memory = { positions: new WeakMap(), size: 0, misses: 0 }
+function hasRoom(known: Map<string, StateSet>): boolean {
+  if (memory.size < maxOfAll) return known.size < maxSets
+  if (++memory.misses > maxMisses) memory = { sets: new WeakMap(), size: 0, misses: 0 }
   return false
 }
 
-/** Returns the remembered position of that name, which is the given one if there was none. */
-function remember(known: Map<string, Position>, name: string, position: Position): Position {
+/** Returns the remembered set of that name, which is the given one if there was none. */
+function remember(known: Map<string, StateSet>, name: string, set: StateSet): StateSet {
   if (!known.has(name)) {
     memory.size++
-    position.next = []
-    known.set(name, position)
+    set.next = []
+    known.set(name, set)
   }
   return known.get(name)!
 }

@@ -69,6 +69,7 @@ export const costly: Record<string, () => [Schema, unknown]> = {
   'unique numbers': () => [again({ uniqueItems: true }), times(400_000, (index) => index + 0.5)],
   'unique lists of empty objects': () => [again({ uniqueItems: true }), [times(1_000_000, () => ({}))]],
   'a wide object': () => [again({ minProperties: 1, maxProperties: 1e6, properties: {} }), wide()],
+  'additional names': () => [again({ additionalProperties: true }), wide()],
   'unevaluated names': () => [again({ anyOf: [{ unevaluatedProperties: true }] }), wide()],
   'unevaluated items': () => [
     again({ anyOf: [{ items: true }], contains: true, unevaluatedItems: true }),
@@ -88,7 +89,7 @@ export const costly: Record<string, () => [Schema, unknown]> = {
   'a short pattern beyond ASCII': () => [again({ pattern: String.raw`\b[^x]x` }), long('ä')],
   'a pattern of many characters': () => [{ items: { pattern: times(20_000, han).join('') } }, long('ä')],
   'a choice of many classes': () => [
-    again({ pattern: `(?:${times(6000, (index) => `[${han(index)}]`).join('|')})` }),
+    again({ pattern: `(?:${times(5500, (index) => `[${han(index)}]`).join('|')})` }),
     long('ä'),
   ],
   'many patterns to remember': () => [
