@@ -52,7 +52,7 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   const [row] = await runQuery<{ version: string | null; types: string }>(
     on,
     sql`select s.catalogue_version::text as version, coalesce((
-        select json_agg(json_build_array(t.type, t.schema, t.on_mismatch)) from ${eventTypes} t
+        select json_agg(json_build_array(t.type, t.schema, t.on_mismatch, t.pattern_bytes)) from ${eventTypes} t
         where t.stream_id = s.id and t.schema is not null), '[]')::text as types
       from ${streams} s where s.name = ${stream}::text`,
   )
@@ -62,13 +62,12 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
     known.delete(stream)
     return none
   }
-  const types = JSON.parse(row.types) as [string, JsonSchema, EventType['onMismatch']][]
+  const types = JSON.parse(row.types) as [string, JsonSchema, EventType['onMismatch'], number][]
   const checks = new Map<string, TypeCheck>()
   let size = row.types.length
-  for (const [type, schema, onMismatch] of types) {
-    const validate = compileStored(schema)
-    size += validate.patternBytes
-    checks.set(type, { mistakeIn: checkOfText(validate), onMismatch })
+  for (const [type, schema, onMismatch, patternBytes] of types) {
+    size += patternBytes
+    checks.set(type, { mistakeIn: checkOfText(schema), onMismatch })
   }
   const catalogue = { version: row.version, checks, size }
   known.set(stream, catalogue)
@@ -77,9 +76,16 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   return catalogue
 }
 
-/** Applies a schema to data as it is stored, where an object can have a field twice. */
-export function checkOfText(validate: Validate): TypeCheck['mistakeIn'] {
-  return (dataText, budget) => findRepeatedName(dataText) ?? validate(JSON.parse(dataText), budget)
+/**
+ * Applies a schema to data as it is stored, where an object can have a field twice. The schema is compiled for its
+ * first event, because all of a large catalogue would take seconds.
+ */
+export function checkOfText(schema: JsonSchema): TypeCheck['mistakeIn'] {
+  let validate: Validate | undefined
+  return (dataText, budget) => {
+    validate ??= compileStored(schema)
+    return findRepeatedName(dataText) ?? validate(JSON.parse(dataText), budget)
+  }
 }
 
 /** Finds events that don't match the schema of their type. Events of other types may have any data. */

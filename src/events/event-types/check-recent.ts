@@ -1,7 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { CheckedType, JsonSchema } from '../../base/api/event-type.ts'
 import { budgetFor } from '../../base/json/validation/check.ts'
-import { compileStored } from '../../base/json/validation/compile-schema.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
@@ -26,7 +25,7 @@ export async function checkRecent(on: Executor, stream: string): Promise<Checked
   const { types, events, undescribed } = await readRecent(on, stream)
   const checks = new Map(
     types.map(([type, schema]) => {
-      return [type, { result: unchecked(type, 0), mistakeIn: checkOfText(compileStored(schema)) }]
+      return [type, { result: unchecked(type, 0), mistakeIn: checkOfText(schema) }]
     }),
   )
   let stepsLeft = budgetFor(maxEvents).steps

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { compileSchema, compileStored } from '../../../src/base/json/validation/compile-schema.ts'
 import { budgetFor } from '../../../src/base/json/validation/check.ts'
 import { findRepeatedName } from '../../../src/base/json/validation/repeated-name.ts'
+import { checkOfText } from '../../../src/events/event-types/catalogue.ts'
 import { schema, shared, value, type Schema } from './support/schemas.ts'
 
 const mistakeOf = (schema: Schema, value: unknown) => {
@@ -194,6 +195,20 @@ describe('the check of a value against its schema', () => {
     expect(mistakeOf(letters(200), 'ä'.repeat(200))).toBeNull()
     expect(() => compileSchema(letters(300))).toThrow('schema is too large')
     expect(compileStored(letters(300))('ä'.repeat(300))).toBeNull()
+  })
+
+  it('compiles a stored schema for its first event, and only once', () => {
+    let reads = 0
+    const mistakeIn = checkOfText({
+      get minimum() {
+        return ++reads
+      },
+    })
+    expect(reads).toBe(0)
+    expect(['0', '1'].map((text) => mistakeIn(text, budgetFor(1))?.problem)).toEqual([
+      'must be at least 1',
+      undefined,
+    ])
   })
 
   it('sums up the problems of very many alternatives', () => {
