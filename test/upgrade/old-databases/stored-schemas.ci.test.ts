@@ -52,6 +52,7 @@ it('a large batch of texts with patterns has as much room as in the last release
       return budgetFor(1).steps - budget.steps
     })
     // the parser of URLs checks an IPv6 address, and its time counts too
-    if (stored.format !== 'ipv6') expect(now, name).toBeLessThanOrEqual(before! * 1.1)
+    if (stored.format === 'ipv6') continue
+    expect(now, name).toBeLessThanOrEqual(before! * 1.1)
   }
 })
