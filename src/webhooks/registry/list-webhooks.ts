@@ -11,7 +11,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import { isFailing } from './is-failing.ts'
-import { hasProblem, problemsOf } from './troubled-webhooks.ts'
+import { failuresCte, hasProblem, problemsOf } from './troubled-webhooks.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 
@@ -58,13 +58,14 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}, within?
     stream === undefined
       ? sql`w.id = any (array(select t.o_id from ${qualified(db, 'webhooks_of_tenants')}(array[${tenant}::text]) t))`
       : sql`w.tenant = ${tenant}::text`
-  const list = sql`select w.id, w.filter as data, null::json as headers from ${webhooks} w
-    where w.id > ${cursor}::text ${stream === undefined ? sql`` : sql`and w.stream_id = (select s.id from ${streams} s where s.name = ${stream}::text)`}
+  const where = sql`w.id > ${cursor}::text ${stream === undefined ? sql`` : sql`and w.stream_id = (select s.id from ${streams} s where s.name = ${stream}::text)`}
       ${tenant === undefined ? sql`` : sql`and ${isOfTenant}`}
       ${within === undefined ? sql`` : sql`and (select ${within} from ${streams} s where s.id = w.stream_id)`}
       ${agents === undefined ? sql`` : sql`and (w.owner is not null) = ${agents}::boolean`}
-      ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}
-      ${problem === undefined ? sql`` : sql`and ${hasProblem(db, problem, tenant !== undefined)}`}
+      ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}`
+  const wanted = tenant === undefined ? { after: cursor, where, count: limit + 1 } : null
+  const list = sql`select w.id, w.filter as data, null::json as headers from ${webhooks} w
+    where ${where} ${problem === undefined ? sql`` : sql`and ${hasProblem(db, problem, wanted)}`}
     order by w.id limit ${limit + 1}::integer`
   const problems =
     problem === undefined
@@ -72,7 +73,7 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}, within?
       : sql`(select json_object_agg(w.id, ${problemsOf(db, tenant !== undefined)}) from page w)`
   const rows = await runQuery<{ view: string; found: number; problems: string | null }>(
     db,
-    sql`with page as (
+    sql`with ${problem && sql`${failuresCte(db)},`} page as (
         select w.*, s.name as stream_name, f.found from (${fittingRows(list)}) f
         cross join lateral (select * from ${webhooks} w where w.id = f.id offset 0) w
         join ${streams} s on s.id = w.stream_id

@@ -74,46 +74,80 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
           json_array_length(${backlog} -> 'slowedIds'::text), json_array_length(${backlog} -> 'pausedIds'::text))))`
 }
 
+/** What a page of a list wants: the first `count` webhooks `w` after an id, of those that meet the condition `where`. */
+interface Wanted {
+  after: string
+  where: SQL
+  count: number
+}
+
+/** The CTE that {@link hasProblem} and {@link problemsOf} share. */
+export function failuresCte(db: Db): SQL {
+  return sql`failures as materialized (${failures(sql`${db.tables.attempts}`, null)})`
+}
+
 /**
  * An SQL condition: the webhook `w` has this problem. It also finds those that the overview doesn't reach.
  *
- * @param areFew checks each webhook by itself, so that one tenant's list doesn't read the trouble of all
+ * @param wanted null checks each webhook by itself, so that one tenant's list doesn't read the trouble of all
  * @throws INVALID_INPUT
  */
-export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL {
-  const conditions = problemConditions(db, areFew)
+export function hasProblem(db: Db, problem: ProblemFilter, wanted: Wanted | null): SQL {
+  const conditions = { ...problemConditions(db), ...(wanted && pageConditions(db, wanted)) }
   if (problem === 'any') return sql`(${sql.join([isFailing, ...Object.values(conditions)], sql` or `)})`
   if (!webhookProblems.includes(problem))
     throw invalidInput('problem', `must be one of any, ${webhookProblems.join(', ')}`)
   return conditions[problem]
 }
 
-/** An SQL expression: the names of all problems of the webhook `w`. See {@link hasProblem} for `areFew`. */
+/** An SQL expression: the names of all problems of the webhook `w` of the CTE `page`. @param areFew the page is one tenant's */
 export function problemsOf(db: Db, areFew: boolean): SQL {
-  const conditions = { failing: isFailing, ...problemConditions(db, areFew) }
+  const conditions = { failing: isFailing, ...problemConditions(db) }
+  // the index of a webhook's attempts has no time, so a full page could read a million
+  const ofPage = sql`(select * from failures f where ${isAmong(sql`select p.id from page p`, sql`f.id`)})`
+  if (!areFew) conditions.flaky = isAmong(sql`select f.id from (${flaky(db, ofPage)}) f`)
   const names = (['failing', ...webhookProblems] as const).map(
     (name) => sql`case when ${conditions[name]} then ${name}::text end`,
   )
   return sql`array_remove(array[${sql.join(names, sql`, `)}], null::text)`
 }
 
-function problemConditions(db: Db, areFew: boolean): Record<Problem, SQL> {
-  // Postgres expects few rows from an array, and so always builds a hash table of them
-  const isAmong = (ids: SQL): SQL => sql`(w.id in (select unnest(array(${ids})))) is true`
+/** Postgres expects few rows from an array, and so always builds a hash table of them. */
+function isAmong(ids: SQL, id: SQL = sql`w.id`): SQL {
+  return sql`(${id} in (select unnest(array(${ids})))) is true`
+}
+
+/** These begin with the trouble, so they are cheap if few webhooks have any. In an outage, they stop when the page is full. */
+function pageConditions(db: Db, { after, where, count }: Wanted): Partial<Record<Problem, SQL>> {
+  const isEarly = (sorted: SQL): SQL =>
+    isAmong(sql`select o.id from (${sorted}) o where (select ${where} from ${db.tables.webhooks} w where w.id = o.id)
+      limit ${count}::integer`)
+  const failed = sql`(select * from failures f where f.id > ${after}::text order by f.id)`
   const behind = sql`select unnest(b.o_ids) from ${qualified(db, 'webhooks_behind')}(null::timestamptz, ${maxLate}::integer) b`
+  return {
+    retrying: isEarly(withDeliveries(db, sql`'retrying'`, sql`d.due_at`, after)),
+    dead: isEarly(withDeliveries(db, sql`'dead'`, sql`d."offset"`, after)),
+    flaky: isEarly(sql`${flaky(db, failed)} order by f.id offset 0`),
+    late: isLate(db, isAmong(behind)),
+  }
+}
+
+function isLate(db: Db, mayBeLate: SQL): SQL {
+  return sql`case when ${mayBeLate} then (select u.o_untried_since < ${lateBefore} from ${unread(db)}) end`
+}
+
+/** Each checks the webhook `w` by itself. */
+function problemConditions(db: Db): Record<Problem, SQL> {
   const has = (state: SQL, order: SQL): SQL =>
-    areFew
-      ? sql`(select true from ${db.tables.deliveries} d where d.webhook_id = w.id and d.state = ${state} order by ${order} limit 1)`
-      : isAmong(withDeliveries(db, state, order))
-  const attempts = sql`(select * from ${db.tables.attempts} a ${areFew ? sql`where a.webhook_id = w.id offset 0` : sql``})`
-  const mayBeLate = areFew ? sql`w.state = 'active' and not w.suspended` : isAmong(behind)
+    sql`(select true from ${db.tables.deliveries} d where d.webhook_id = w.id and d.state = ${state} order by ${order} limit 1)`
+  const attempts = sql`(select * from ${db.tables.attempts} a where a.webhook_id = w.id offset 0)`
   return {
     slowed: waitsForSlowdown(db),
     retrying: has(sql`'retrying'`, sql`d.due_at`),
     dead: has(sql`'dead'`, sql`d."offset"`),
     flaky: isAmong(sql`select f.id from (${flaky(db, sql`(${failures(attempts, null)})`)}) f`),
     paused: sql`case when w.state = 'paused' and not w.suspended then (select u.o_since is not null from ${unread(db)}) end`,
-    late: sql`case when ${mayBeLate} then (select u.o_untried_since < ${lateBefore} from ${unread(db)}) end`,
+    late: isLate(db, sql`w.state = 'active' and not w.suspended`),
   }
 }
 
@@ -173,14 +207,14 @@ function flaky(db: Db, failed: SQL): SQL {
       and (f.first_delivered > f.last and w.failing_since is null and w.due_at is null) is not true`
 }
 
-/** The ids of the webhooks that have deliveries in a state. It reads one entry for each, of the index that `order` chooses. */
-function withDeliveries(db: Db, state: SQL, order: SQL): SQL {
+/** The ids of the webhooks that have deliveries in a state, in order. It reads one entry for each, of the index that `order` chooses. */
+function withDeliveries(db: Db, state: SQL, order: SQL, after = ''): SQL {
   return sql`with recursive owners as (
-      select ''::text as id
+      select ${after}::text as id
       union all select d.webhook_id from owners o cross join lateral (
         select d.webhook_id from ${db.tables.deliveries} d where d.state = ${state} and d.webhook_id > o.id
         order by d.webhook_id, ${order} limit 1) d)
-    select o.id from owners o where o.id <> ''::text`
+    select o.id from owners o where o.id <> ${after}::text`
 }
 
 /** Some deliveries of each webhook. Those that have just failed are added, so that many old heaps can't hide new trouble. */

@@ -1,5 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
+import { listWebhooks } from '../../../src/webhooks/registry/list-webhooks.ts'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
+import { readsOf } from '../../support/reads-of.ts'
 import { createWorld } from '../../webhooks/delivery/support/world.ts'
 
 it('an endpoint that has recovered from one outage is not flaky, but one that fails again is', async () => {
@@ -120,4 +122,33 @@ it("one customer's trouble hides no other's, and the list has all that the overv
     `update millrace.webhooks set state = 'disabled', failing_since = case tenant when 'loud' then now() end`,
   )
   expect((await client.overview()).failing[1]).toMatchObject({ tenant: 'quiet' })
+})
+
+it('in an outage, a page of the list looks up only its own webhooks, and the pages leave none out', async () => {
+  const world = await createWorld()
+  onTestFinished(() => world.close())
+  await world.webhook({ tenant: 'healthy' })
+  // every hundredth is disabled, and the others take turns with three problems
+  await world.sql(`insert into millrace.webhooks (id, stream_id, tenant, url, ordering, format, signature, state, max_attempts, timeout_ms, "offset")
+      select 'wh_' || lpad(n::text, 20, '0'), stream_id, n, url, ordering, format, signature,
+        case n % 100 when 0 then 'disabled' else 'active' end, 10, 1000, 0 from millrace.webhooks, generate_series(1, 3000) n;
+    insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome)
+      select 'wh_' || lpad(n::text, 20, '0'), 1, a, now(), 1, 'retry' from generate_series(3000, 3, -3) n, generate_series(1, 3) a;
+    insert into millrace.deliveries (webhook_id, "offset", state, attempts, due_at)
+      select 'wh_' || lpad(n::text, 20, '0'), 1, case n % 3 when 1 then 'dead' else 'retrying' end, 1, case n % 3 when 2 then now() end
+      from generate_series(1, 3000) n where n % 3 > 0;
+    analyze millrace.webhooks, millrace.attempts, millrace.deliveries`)
+  const cursor = `wh_${'1500'.padStart(20, '0')}`
+  for (const [range, expected] of [
+    [{ problem: 'any' }, '1501 dead, 1502 retrying, 1503 flaky'],
+    [{ problem: 'flaky' }, '1503 flaky, 1506 flaky, 1509 flaky'],
+    [{ problem: 'retrying' }, '1502 retrying, 1505 retrying, 1508 retrying'],
+    [{ problem: 'dead', failing: true }, '1600 failing,dead, 1900 failing,dead, 2200 failing,dead'],
+  ] as const) {
+    const { webhooks, next } = await listWebhooks(world.db, { ...range, cursor, limit: 3 })
+    expect(webhooks.map(({ tenant, problems }) => `${tenant} ${problems}`).join(', ')).toBe(expected)
+    expect(next).toBe(webhooks.at(-1)!.id)
+  }
+  const { buffers } = await readsOf(world.db, (db) => listWebhooks(db, { problem: 'any', cursor, limit: 3 }))
+  expect(buffers).toBeLessThan(1_000)
 })
