@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { previewErasure } from '../../../src/admin/tenants/preview-erasure.ts'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'
 import type { Client } from '../../../src/client/client.ts'
+import { previewRetention } from '../../../src/events/streams/preview-retention.ts'
 import { runRetention } from '../../../src/events/streams/retention.ts'
 import { readsOf } from '../../support/reads-of.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
@@ -59,7 +60,7 @@ it('the preview of an erasure has the count of the erasure, and knows a tenant t
   await expect(client.tenants.previewErasure('acme')).rejects.toMatchObject({ code: 'NOT_FOUND' })
 })
 
-it("both stop at 100,000 events and say so, and a quiet tenant's count reads none of them", async () => {
+it("both stop at 100,000 events and say so, and read none of the events that they don't count", async () => {
   await world.sql(`insert into millrace.events (stream_id, "offset", tenant, type, data, published_at)
     select s.id, nextval('millrace.event_offset'), 'busy', 'a', '1', now()
     from millrace.streams s, generate_series(1, 100010) n where s.name = 'a'`)
@@ -69,5 +70,9 @@ it("both stop at 100,000 events and say so, and a quiet tenant's count reads non
   for (const prepare of ['', 'analyze millrace.events']) {
     await world.sql(prepare)
     expect((await readsOf(world.db, (db) => previewErasure(db, 'globex'))).entries).toBeLessThan(100)
+    const ofAge = await readsOf(world.db, (db) =>
+      previewRetention(db, 'a', { ageMs: dayMs, count: undefined }),
+    )
+    expect(ofAge.entries).toBeLessThan(100)
   }
 })
