@@ -9,13 +9,14 @@ import { storedEvents } from './stored-events.ts'
 const sampleSize = 1000
 /** The same for the events that have followed a search. Reading these costs less than a search among 10,000 tenants. */
 const followingSize = 100_000
+const lastStreamId = 2 ** 31 - 1
 
 /**
  * An SQL condition: whether the stream `s` has a tenant's event or webhook. Millrace's own streams are the operator's, and
  * never count.
  *
  * No index leads from a stream to its tenants' events. The newest events usually settle it. Only for a longer stream without a
- * tenant among them does it step through `events_tenant`, with two look-ups for each tenant that has events.
+ * tenant among them does it step through `events_tenant`. Each look-up leads to a tenant's events in this stream, or past them.
  *
  * @param after no event up to this offset has a tenant; null, the default: unknown
  */
@@ -26,13 +27,14 @@ export function hasTenants(on: Executor, after: string | null = null): SQL<boole
   return sql`(not starts_with(s.name, 'millrace.') and (
     exists (select from ${webhooks} w where w.stream_id = s.id and w.tenant is not null)
     or (select case when count(n.tenant) > 0 then true when count(*) < ${most}::bigint then false else exists (
-          with recursive known (tenant) as (
-            (select e.tenant from ${events} e where e.tenant is not null order by e.tenant limit 1)
+          with recursive known (tenant, stream_id) as (
+            (select e.tenant, e.stream_id from ${events} e where e.tenant is not null order by 1, 2 limit 1)
             union all
-            select (select e.tenant from ${events} e where e.tenant > k.tenant order by e.tenant limit 1)
-              from known k where k.tenant is not null)
-          select from known k where (select e.stream_id from ${events} e
-            where e.tenant = k.tenant and e.stream_id >= s.id order by e.stream_id limit 1) = s.id) end
+            select n.* from known k cross join lateral (
+              select e.tenant, e.stream_id from ${events} e where e.tenant is not null
+                and (e.tenant, e.stream_id) > (k.tenant, case when k.stream_id < s.id then s.id - 1 else ${lastStreamId}::integer end)
+              order by 1, 2 limit 1) n)
+          select from known k where k.stream_id = s.id) end
         from (select e.tenant from ${storedEvents(on)} and e."offset" > ${after ?? 0}::bigint
           order by e."offset" desc limit (select ${most}::bigint)) n)))`
 }

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { assertNoTenants, streamHasTenants } from '../../../src/events/streams/has-tenants.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
+import { readsOf } from '../../support/reads-of.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 
 let server: ApiServer
@@ -58,4 +59,15 @@ it('reads only the newest events of a long stream, also without statistics', asy
   const plan = await runQuery(db, sql`explain (analyze, costs off) select ${streamHasTenants(db, 'long')}`)
   const counts = Array.from(JSON.stringify(plan).matchAll(/rows=(\d+)/g), ([, rows]) => Number(rows))
   expect(Math.max(...counts)).toBe(1000)
+})
+
+it('passes each tenant of another stream with one look-up, however many events it has', async () => {
+  const { db } = server
+  await db.drizzle
+    .execute(`insert into millrace.events (stream_id, "offset", tenant, type, data, published_at)
+    select id, n, 'customer-' || n % 1000, 'placed', '1', now() from generate_series(1, 5000) n, millrace.ensure_stream('shop') id`)
+  await store.stream('later').publishMany(Array.from({ length: 1000 }, () => event))
+  const { buffers } = await readsOf(db, (inside) => assertNoTenants(inside, 'later'))
+  // a look-up takes two pages of the index, and one of the table
+  expect(buffers).toBeLessThan(3_500)
 })
