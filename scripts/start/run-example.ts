@@ -10,6 +10,7 @@ import type { Grant } from '../../src/admin/keys/api-key.ts'
 import { scopes } from '../../src/base/api/key.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { GuestCode } from '../../src/runtime/node/guest.ts'
+import { packageFolder } from '../../src/runtime/node/package-version.ts'
 
 type Server = Pick<Hono, 'fetch'>
 
@@ -88,5 +89,5 @@ function onlyOperators(server: Server): MiddlewareHandler {
 }
 
 function readExample(file: string): Promise<string> {
-  return readFile(new URL(`../../examples/start/${file}`, import.meta.url), 'utf8')
+  return readFile(new URL(`examples/start/${file}`, packageFolder()), 'utf8')
 }

@@ -16,7 +16,6 @@ import {
   startBrowser,
   timeout,
 } from '../../console/support/browser.ts'
-import { compiled } from '../../support/compiled.ts'
 import { isInstalled } from '../../support/installed.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { queryAt, npmStart, runInShell, type NpmStart } from './support/npm-start.ts'
@@ -29,11 +28,10 @@ describe('npm start', { timeout }, () => {
   let server: NpmStart
   const query = (text: string): Promise<unknown[]> => queryAt(server.databaseUrl, text)
 
-  /** Bundled, it starts sooner, but doesn't find its page. */
   async function restart(more: Record<string, string> = {}): Promise<void> {
     expect(await server.stop()).toBe(0)
     expect(server.output()).not.toMatch(/^! (?!A step failed|A run has failed)/m)
-    server = await npmStart(folder, more, compiled('scripts/start/main.ts'))
+    server = await npmStart(folder, more)
   }
 
   afterAll(async () => {

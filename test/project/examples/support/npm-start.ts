@@ -18,11 +18,7 @@ const manifest = readFileSync(new URL('../../../../package.json', import.meta.ur
 const startScript = (JSON.parse(manifest) as { scripts: { start: string } }).scripts.start.split(' ').at(-1)!
 
 /** Starts it on a free port, and waits for its welcome. */
-export async function npmStart(
-  folder: string,
-  more: Record<string, string> = {},
-  script: string = startScript,
-): Promise<NpmStart> {
+export async function npmStart(folder: string, more: Record<string, string> = {}): Promise<NpmStart> {
   // for root, Postgres runs as another user, and would keep its data elsewhere
   chmodSync(folder, 0o755)
   const env = {
@@ -31,7 +27,7 @@ export async function npmStart(
     MILLRACE_ENCRYPTION_KEY: '',
     ...more,
   }
-  const started = startMillraceProcess({ script, args: ['--port', '0'], env })
+  const started = startMillraceProcess({ script: startScript, args: ['--port', '0'], env })
   await started.said('Press Ctrl-C', 180_000).catch(async (error: unknown) => {
     await started.stop()
     throw error
