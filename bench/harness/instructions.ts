@@ -12,7 +12,7 @@ import { program } from '../../src/postgres/embedded/installed-postgres.ts'
 import { obtainPostgres } from '../../src/postgres/embedded/obtain-postgres.ts'
 import { postgresIdentity } from '../../src/postgres/embedded/postgres-user.ts'
 import { readPostmaster } from '../../src/postgres/embedded/postmaster.ts'
-import { programEnvironment, type Identity } from '../../src/postgres/embedded/run-program.ts'
+import { programOptions, type Identity } from '../../src/postgres/embedded/run-program.ts'
 
 const run = promisify(execFile)
 
@@ -89,7 +89,7 @@ async function startUnderCallgrind({ postgres, clusterDir, dumps, identity, port
     'autovacuum=off',
   ]
   const server = [postgres, '-D', clusterDir, ...settings.flatMap((setting) => ['-c', setting])]
-  const options = { ...identity, cwd: '/', env: programEnvironment(), stdio: 'ignore' } as const
+  const options = { ...programOptions(identity), stdio: 'ignore' } as const
   const child = spawn('valgrind', [...tool, ...server], options)
   await once(child, 'spawn')
   const ended = once(child, 'exit')
@@ -123,11 +123,9 @@ async function count(counter: Counter, database: string, work: () => Promise<unk
 async function takeDumps(counter: Counter, database: string, keepIn?: string): Promise<number> {
   const { dumps, identity } = counter
   for (const pid of await settledSessions(counter, database))
-    await run('vgdb', [`--pid=${pid}`, 'dump'], { ...identity, cwd: '/', env: programEnvironment() }).catch(
-      async (error: unknown) => {
-        if ((await settledSessions(counter, database)).includes(pid)) throw error
-      },
-    )
+    await run('vgdb', [`--pid=${pid}`, 'dump'], programOptions(identity)).catch(async (error: unknown) => {
+      if ((await settledSessions(counter, database)).includes(pid)) throw error
+    })
   let sum = 0
   for (const name of await readdir(dumps)) {
     const file = join(dumps, name)

@@ -19,7 +19,7 @@ export async function findInstalledPostgres(
   const paths = folders.map((folder) => program(folder, 'postgres')).filter((path) => existsSync(path))
   // The other programs are next to the real file, but not always next to a link to it.
   for (const path of new Set(paths.map((link) => realpathSync(link)))) {
-    const { output } = await runProgram(path, ['--version'], { ...identity, timeoutMs: 10_000 })
+    const { output } = await runProgram(path, ['--version'], identity)
     if (output.includes(`(PostgreSQL) ${major}.`)) return dirname(path)
   }
   return undefined

@@ -1,16 +1,6 @@
-import {
-  linkSync,
-  mkdirSync,
-  readFileSync,
-  rmSync,
-  rmdirSync,
-  statSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { linkSync, readFileSync, unlinkSync, writeFileSync } from 'node:fs'
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { systemClock } from '../../base/ports/system-ports.ts'
 import { processExists, processStart } from './process-identity.ts'
 
 /** The result of {@link tryPidLock}: the lock, or the process that holds it. */
@@ -21,12 +11,6 @@ interface Holder {
   start: string | undefined
   id: string
 }
-
-/**
- * How long to wait for a process that is removing a dead lock, in case it died itself. Removing one takes
- * microseconds.
- */
-const BREAK_MS = 5000
 
 /**
  * Takes the lock file at `path` if no living process of this machine holds it. The file contains the holder's
@@ -43,8 +27,14 @@ export function tryPidLock(path: string): PidLock {
     for (;;) {
       if (tryLink(draft, path)) return { held: true, release: () => release(path, own.id) }
       const holder = readHolder(path)
-      if (holder !== undefined && isAlive(holder)) return { held: false, pid: holder.pid }
-      if (holder !== undefined) breakLock(path, holder)
+      if (holder === undefined) continue
+      if (isAlive(holder)) return { held: false, pid: holder.pid }
+      // Only one process at a time may remove a dead lock, and it checks again first. Otherwise a second process
+      // could remove the new lock that the first has just created.
+      const removal = tryPidLock(`${path}.removal`)
+      if (!removal.held) return removal
+      release(path, holder.id)
+      removal.release()
     }
   } finally {
     unlinkSync(draft)
@@ -69,30 +59,6 @@ export async function waitForPidLock(path: string, timeoutMs: number): Promise<(
 function isAlive(holder: Holder): boolean {
   if (!processExists(holder.pid)) return false
   return holder.start === undefined || holder.start === processStart(holder.pid)
-}
-
-/**
- * Removes the lock of a dead process. Only one process at a time may do that, and it checks again first. Otherwise
- * a second process could remove the new lock that the first has just created.
- */
-function breakLock(path: string, dead: Holder): void {
-  const breaking = `${path}.break`
-  try {
-    mkdirSync(breaking)
-  } catch {
-    removeIfOlderThan(breaking, BREAK_MS)
-    return
-  }
-  try {
-    if (readHolder(path)?.id === dead.id) unlinkSync(path)
-  } finally {
-    rmdirSync(breaking)
-  }
-}
-
-function removeIfOlderThan(folder: string, ageMs: number): void {
-  const changedAt = statSync(folder, { throwIfNoEntry: false })?.mtimeMs ?? Infinity
-  if (systemClock.date().getTime() - changedAt > ageMs) rmSync(folder, { recursive: true, force: true })
 }
 
 function release(path: string, id: string): void {

@@ -3,27 +3,19 @@ import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { tryPidLock } from './pid-lock.ts'
 
-/** A process that uses the server of a data folder. */
-export interface User {
-  /**
-   * Stops using the server. Returns whether nobody else uses it. Call it while holding the folder's start lock.
-   */
-  leave(): boolean
-}
-
 /**
  * Records that this process uses the server, so that the last one to leave stops it, whoever started it. Processes
  * that were killed don't count.
+ *
+ * @returns stops using the server, and tells whether nobody else uses it; call it while holding the start lock
  */
-export function joinUsers(dataDir: string): User {
+export function joinUsers(dataDir: string): () => boolean {
   const folder = join(dataDir, 'users')
   mkdirSync(folder, { recursive: true })
   const lock = tryPidLock(join(folder, `${process.pid}-${randomUUID()}`))
-  return {
-    leave() {
-      if (lock.held) lock.release()
-      return readdirSync(folder).every((name) => isGone(join(folder, name)))
-    },
+  return () => {
+    if (lock.held) lock.release()
+    return readdirSync(folder).every((name) => isGone(join(folder, name)))
   }
 }
 

@@ -6,6 +6,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -132,6 +133,15 @@ describe('the embedded Postgres', () => {
     expect(second.url).toBe(first.url)
     expect(await query(second.url, 'select * from public.kept')).toEqual([])
     await second.stop()
+  })
+
+  it('runs in a folder whose name means something to a shell', async () => {
+    const folder = join(newFolder(), `my "app's" $HOME`)
+    renameSync(await usedFolder(), folder)
+    const server = await start(folder)
+    expect(await query(server.url, 'show data_directory')).toEqual([{ data_directory: server.clusterDir }])
+    await server.stop()
+    expect(await readPostmaster(server.clusterDir)).toBeUndefined()
   })
 
   it('moves to another port when its own was taken in the meantime', async () => {

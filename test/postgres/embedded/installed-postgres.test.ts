@@ -1,8 +1,9 @@
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { findInstalledPostgres } from '../../../src/postgres/embedded/installed-postgres.ts'
+import { obtainPostgres } from '../../../src/postgres/embedded/obtain-postgres.ts'
 import { postgresIdentity } from '../../../src/postgres/embedded/postgres-user.ts'
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'millrace-installed-')))
@@ -25,6 +26,16 @@ describe.skipIf(process.platform === 'win32')('an installed Postgres', () => {
   it('is used if its major version is the one that Millrace is tested with', async () => {
     expect(await findInstalledPostgres('18', {}, [join(root, 'missing'), older, same])).toBe(same)
     expect(await findInstalledPostgres('18', {}, [older])).toBeUndefined()
+  })
+
+  it('is chosen by the major version that has made the data', async () => {
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const newer = install('newer', '19.1')
+    vi.stubEnv('PATH', `${newer}:${same}`)
+    const source = { dataDir: root, clusterDir: root, identity: {} }
+    expect(await obtainPostgres(source)).toBe(same)
+    writeFileSync(join(root, 'PG_VERSION'), '19\n')
+    expect(await obtainPostgres(source)).toBe(newer)
   })
 
   it('is found through a link, with the programs next to it', async () => {

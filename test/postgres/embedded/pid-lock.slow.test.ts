@@ -1,6 +1,14 @@
 import { spawnSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -48,6 +56,21 @@ describe('the pid lock', () => {
     writeFileSync(path, content())
     take()()
     expect(existsSync(path)).toBe(false)
+  })
+
+  it('is taken over after a process has died while it removed the dead lock', () => {
+    for (const file of [path, `${path}.removal`])
+      writeFileSync(file, JSON.stringify({ pid: deadPid(), start: '1', id: file }))
+    take()()
+    expect(readdirSync(folder)).toEqual([])
+  })
+
+  it('is left to the process that is removing the dead lock', () => {
+    const dead = JSON.stringify({ pid: deadPid(), start: '1', id: 'x' })
+    writeFileSync(path, dead)
+    expect(tryPidLock(`${path}.removal`).held).toBe(true)
+    expect(tryPidLock(path)).toEqual({ held: false, pid: process.pid })
+    expect(readFileSync(path, 'utf8')).toBe(dead)
   })
 
   it('is not taken from a living process', async () => {

@@ -17,9 +17,10 @@ import { obtainPostgres } from '../../../src/postgres/embedded/obtain-postgres.t
 import {
   completePackage,
   findPostgresPackage,
+  placePrograms,
   programsIn,
 } from '../../../src/postgres/embedded/postgres-package.ts'
-import { placePrograms, postgresIdentity } from '../../../src/postgres/embedded/postgres-user.ts'
+import { postgresIdentity } from '../../../src/postgres/embedded/postgres-user.ts'
 
 let root: string
 

@@ -75,11 +75,8 @@ async function copyCluster(primary: ThrowawayPostgres, link: TcpProxy, folder: s
   const session = new pg.Client({ connectionString: primary.url })
   await session.connect()
   await session.query("select pg_catalog.pg_backup_start('standby', true)")
-  const copied = await runProgram('cp', ['-a', `${primary.clusterDir}/.`, copy], {
-    ...identity,
-    timeoutMs: 60_000,
-  })
-  if (copied.code !== 0) throw new Error(`the cluster could not be copied: ${copied.output}`)
+  const copied = await runProgram('cp', ['-a', `${primary.clusterDir}/.`, copy], identity)
+  if (!copied.ok) throw new Error(`the cluster could not be copied: ${copied.output}`)
   const { rows } = await session.query<{ labelfile: string }>(
     'select labelfile from pg_catalog.pg_backup_stop()',
   )
