@@ -59,13 +59,15 @@ async function startOnce(cwd: string, [file, ...args]: readonly [string, ...stri
   }
   // in a group of its own, because npm doesn't pass signals on
   const child = spawn(file, [...args, '--port', '0'], { cwd, env, detached: true })
-  const ended = once(child, 'close')
+  const stop = (): boolean => process.kill(-child.pid!, 'SIGTERM')
+  process.once('exit', stop)
+  const ended = once(child, 'close').finally(() => process.off('exit', stop))
   child.stderr.pipe(process.stderr)
   let cpu: number | undefined
   for await (const line of createInterface({ input: child.stdout })) {
     if (!line.includes('Press Ctrl-C')) continue
     cpu = cpuMsBelow([child.pid!, (await readPostmaster(clusterDir))!.pid])
-    process.kill(-child.pid!, 'SIGTERM')
+    stop()
   }
   await ended
   rmSync(folder, { recursive: true, force: true })
