@@ -242,6 +242,7 @@ export const goals: readonly Goal[] = [
     figure('P121', `Postgres is away for ${seconds} s`, `delays-away-${seconds}s-1`, 'repeats', 0),
     figure('P121', 'the same, with two forwarders', `delays-away-${seconds}s-2`, 'repeats', 0),
   ]),
+  { ...figure('P141', 'a first `npm start`', 'first-start', 'cpu', 2.2), against: ['millrace dev'] },
 ]
 
 function one(

@@ -10,6 +10,7 @@ import { delays } from './delays.ts'
 import { delivery } from './delivery.ts'
 import { drainInstructions } from './drain-instructions.ts'
 import { fanOutPart } from './fan-out.ts'
+import { firstStart } from './first-start.ts'
 import { formatsPart } from './formats.ts'
 import { growth } from './growth.ts'
 import { installedJobs } from './installed-jobs.ts'
@@ -40,6 +41,7 @@ export const parts: readonly Part[] = [
   installedWebhooks,
   loneEvent,
   installedWeight,
+  firstStart,
   publish,
   schemas,
   tables,

@@ -41,7 +41,7 @@ export const topics: Record<string, string[]> = {
   snapshot: ['old-snapshot'],
   delays: ['delays'],
   queues: ['queues', 'bursts'],
-  jobs: ['worker-processes', 'steps', 'far-steps', 'installed-weight'],
+  jobs: ['worker-processes', 'steps', 'far-steps', 'installed-weight', 'first-start'],
   serverless: ['serverless', 'drain-instructions', 'worker-costs'],
 }
 
