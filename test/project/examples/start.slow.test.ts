@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
@@ -22,6 +22,11 @@ import { queryAt, npmStart, runInShell, type NpmStart } from './support/npm-star
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-start-'))
 const verified = 'Acme has got the webhook, and verified its signature'
+const modulesFile = join(folder, 'modules')
+const asModule = (code: string): string => `data:text/javascript,${encodeURIComponent(code)}`
+const loadHook = asModule(`import { appendFileSync } from 'node:fs'
+  export const load = (url, context, next) => (appendFileSync(${JSON.stringify(modulesFile)}, url + '\\n'), next(url, context))`)
+const listModules = asModule(`import { register } from 'node:module'; register(${JSON.stringify(loadHook)})`)
 
 // each test goes on with the database of the one before
 describe('npm start', { timeout }, () => {
@@ -40,7 +45,7 @@ describe('npm start', { timeout }, () => {
   })
 
   it('prints a rollback, a finished run and a verified webhook, without a click', async () => {
-    server = await npmStart(folder)
+    server = await npmStart(folder, { NODE_OPTIONS: `--import=${listModules}` })
     await Promise.all(
       ['run 1 has done all its steps', verified, '✓ example-events #3 order.placed'].map((line) =>
         server.said(line),
@@ -50,6 +55,12 @@ describe('npm start', { timeout }, () => {
       /rolled back[^]*placed[^]*"receipt" has sent[^]*"review" has sent[^]*has done all/,
     )
     await expect.poll(() => query('select state from millrace.job_runs')).toEqual([{ state: 'succeeded' }])
+  })
+
+  it('loads the source as a bundle, because its modules one by one take several times as long', () => {
+    const loaded = readFileSync(modulesFile, 'utf8').split('\n')
+    expect(loaded).toContainEqual(expect.stringContaining('/node_modules/hono/'))
+    expect(loaded.filter((url) => /\.ts$|\/node_modules\/(drizzle-orm|zod)\//.test(url))).toEqual([])
   })
 
   it('keeps neither a row, nor an event, a run or a webhook of the order that rolled back', async () => {
