@@ -8,7 +8,7 @@ import { build, stop } from 'esbuild'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const { dependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** These have hundreds of modules. Node loads the other packages from where they are. */
-const inlined = ['drizzle-orm', 'zod']
+const inlined = new Set(['drizzle-orm', 'zod'])
 
 // Inside the project, where the bundle finds the packages and the migrations. Each start has a folder of its own,
 // because another one may still load modules from its bundle.
@@ -25,7 +25,7 @@ await build({
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
-  external: Object.keys({ ...dependencies, ...devDependencies }).filter((name) => !inlined.includes(name)),
+  external: Object.keys({ ...dependencies, ...devDependencies }).filter((name) => !inlined.has(name)),
   sourcemap: true,
   sourcesContent: false,
 }).catch((error) => {
