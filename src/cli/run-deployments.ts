@@ -17,7 +17,7 @@ export function runList(io: Io, { limit, json }: { limit: number; json?: boolean
       ...[String(id), printable(app ?? '-'), current ? 'current' : 'replaced', `${appliedAt.slice(0, 19)}Z`],
       ...[printable(version ?? '-'), jobs.join(', ')],
     ])
-    io.stdout.write(table(['ID', 'APP', 'STATE', 'APPLIED', 'VERSION', 'JOBS'], rows))
+    io.stdout.write(await table(['ID', 'APP', 'STATE', 'APPLIED', 'VERSION', 'JOBS'], rows))
   })
 }
 

@@ -103,7 +103,7 @@ function callOf(cli: Cli, json: boolean, user: string | undefined, flags: never)
         left -= items(found).length
         cursor = found.next
       }
-      if (rows.length > 0) io.stdout.write(table(head.map(style.bold), rows))
+      if (rows.length > 0) io.stdout.write(await table(head.map(style.bold), rows))
       else if (!json) io.stderr.write(`${none}\n`)
       if (cursor !== null) io.stderr.write(`There are more: --limit ${limit * 5} shows more of them.\n`)
     },

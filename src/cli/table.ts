@@ -1,21 +1,12 @@
-import { stripVTControlCharacters } from 'node:util'
-
-/** Aligns rows in columns. Colour codes don't count as width. */
-export function table(head: string[], rows: string[][]): string {
-  const all = [head, ...rows]
+/** Aligns rows in columns, by their width in a terminal. */
+export async function table(head: string[], rows: string[][]): Promise<string> {
+  const { default: widthOf } = await import('string-width')
+  const all = [head, ...rows].map((row) => row.map((text) => ({ text, width: widthOf(text) })))
   const widths = head.map((_, column) =>
-    all.reduce((most, row) => Math.max(most, widthOf(row[column] ?? '')), 0),
+    all.reduce((most, row) => Math.max(most, row[column]?.width ?? 0), 0),
   )
-  return all.map((row) => `${lineOf(row, widths)}\n`).join('')
-}
-
-function lineOf(row: string[], widths: number[]): string {
-  return row
-    .map((cell, column) => cell + ' '.repeat(Math.max(0, (widths[column] ?? 0) - widthOf(cell))))
-    .join('  ')
-    .trimEnd()
-}
-
-function widthOf(cell: string): number {
-  return stripVTControlCharacters(cell).length
+  const padded = all.map((row) =>
+    row.map(({ text, width }, at) => text + ' '.repeat((widths[at] ?? width) - width)),
+  )
+  return padded.map((row) => `${row.join('  ').trimEnd()}\n`).join('')
 }

@@ -85,9 +85,15 @@ it('letters and emoji are neither escaped nor cut in half', () => {
   expect(shortError('😀'.repeat(40))).toBe(`${'😀'.repeat(29)}…`)
 })
 
-it('a table can have more rows than a call can have arguments', () => {
+it('a table aligns wide characters, accents and colours', async () => {
+  const rows = ['東京', 'Zoe\u0308', '👩‍💻', '\u001b[31mab\u001b[39m'].map((name) => [name, 'x'])
+  const lines = (await table(['a', 'b'], rows)).trimEnd().split('\n')
+  expect(lines.map((line) => / +/.exec(line)![0].length)).toEqual([5, 2, 3, 4, 4])
+})
+
+it('a table can have more rows than a call can have arguments', async () => {
   expect(
-    table(
+    await table(
       ['a'],
       Array.from({ length: 150_000 }, () => ['b']),
     ),
