@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'no
 import { dirname, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import { encodingOf } from '../../../runtime/node/text-file.ts'
+import { assertText, encodingOf } from '../../../runtime/node/text-file.ts'
 
 /** Text to add at a position. This is the only kind of edit, so nothing that the user wrote can get lost. */
 export interface Insertion {
@@ -48,7 +48,7 @@ interface OpenFile {
 export function createDraft(folder: string): Draft {
   const files = new Map<string, OpenFile>()
   const open = (path: string): OpenFile => {
-    if (!files.has(path)) files.set(path, openFile(bytesOf(resolve(folder, path))))
+    if (!files.has(path)) files.set(path, openFile(bytesOf(resolve(folder, path)), path))
     return files.get(path)!
   }
   // .gitignore comes first, so that git never sees the keys, even if a later write fails
@@ -108,12 +108,13 @@ function bytesOf(path: string): Buffer | undefined {
 }
 
 /** Decodes so that encoding gives the same bytes again. Latin-1 does that for any bytes. */
-function openFile(bytes: Buffer | undefined): OpenFile {
+function openFile(bytes: Buffer | undefined, path: string): OpenFile {
   const given = bytes ?? Buffer.of()
   const encoding = encodingOf(given)
   const inUnicode = (text: string): Buffer =>
     encoding === 'utf-16be' ? Buffer.from(text, 'utf16le').swap16() : Buffer.from(text, encoding)
   const decoded = new TextDecoder(encoding).decode(given)
+  assertText(decoded.slice(0, 2), path)
   const mark = ['', '\uFEFF'].find((one) => inUnicode(one + decoded).equals(given))
   const text = mark === undefined ? given.toString('latin1') : decoded
   const encode = (all: string): Buffer =>
