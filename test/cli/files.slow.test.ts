@@ -1,8 +1,12 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
+import { strToU8, zipSync } from 'fflate'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { readEntries } from '../../src/cli/files/entries.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
-import { savedAs } from '../support/folder-with.ts'
+import { folderWith, savedAs } from '../support/folder-with.ts'
+import { isInstalled } from '../support/installed.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { envOf, run, start, type CommandOptions, type CommandResult } from './support/run.ts'
 
@@ -111,8 +115,74 @@ it('reports endpoints and shows progress before the input has ended', async () =
 })
 
 it('names UTF-16 that is cut off', async () => {
-  const { err } = await cli('types apply s -', Buffer.from('{"ty', 'utf16le').subarray(0, -1))
+  const { err } = await cli('types apply s -', Buffer.from('\ufeff{"ty', 'utf16le').subarray(0, -1))
   expect(err).toContain('stdin is not valid UTF-16')
+})
+
+it('refuses UTF-16 without a byte-order mark', async () => {
+  const { err } = await cli('publish s --ndjson -', Buffer.from('{"type":"a","data":1}', 'utf16le'))
+  expect(err).toContain('UTF-16 without a byte-order mark: save it as UTF-8')
+})
+
+/** Runs the first command that the refusal of a file shows, and returns its output. */
+async function converted(words: string, content: string | Uint8Array): Promise<string> {
+  const { code, out, err } = await cli(words, content)
+  expect(code).toBe(1)
+  const [, command] = /`(.*? FILE).*?`/.exec(out + err)!
+  const file = join(folderWith({ export: content }), 'export')
+  return execFileSync('sh', ['-c', command!.replace('FILE', file)], { encoding: 'utf8' })
+}
+
+describe.runIf(isInstalled('jq'))('the conversion in a refusal', () => {
+  const data = { lines: [{ sku: 'é' }] }
+  const ofSvix = { id: 'msg_1', eventType: 'a', eventId: null, payload: data, channels: null }
+  const ofInngest = { internal_id: '01H', name: 'a', data, ts: 1 }
+  it.each([
+    ["Svix's messages", { data: [ofSvix], iterator: null, done: true }],
+    ["pg-boss's jobs", { id: crypto.randomUUID(), name: 'a', data, state: 'created', retry_limit: 2 }],
+    ["BullMQ's jobs", [{ id: '1', name: 'a', data, opts: { attempts: 0 }, attemptsMade: 0 }]],
+    ["Inngest's events", { data: [ofInngest], metadata: { fetched_at: '2026-01-15' } }],
+    ["an API's response", { data: [{ type: 'a', data }], has_more: false }],
+  ])('makes events of %s', async (_name, value) => {
+    const words = `publish ${crypto.randomUUID()} --ndjson -`
+    expect((await cli(words, await converted(words, JSON.stringify(value)))).code).toBe(0)
+    expect((await client.stream(words.split(' ')[1]!).read()).events).toMatchObject([{ type: 'a', data }])
+  })
+
+  it.each(['', ' --table'])("makes endpoints of an API's response: import%s", async (flag) => {
+    const [stream, endpoint] = [crypto.randomUUID(), { tenant: 'acme', url: 'https://a.example/' }]
+    const words = `import ${stream} -${flag}`
+    await cli(words, await converted(words, JSON.stringify({ data: [{ id: 'a', ...endpoint }] })))
+    expect((await client.webhooks.list({ stream })).webhooks).toMatchObject([endpoint])
+  })
+})
+
+it.runIf(isInstalled('xlsx2csv'))('the conversion in a refusal makes endpoints of a workbook', async () => {
+  const cellOf = (text: string, at: number, row: number): string =>
+    `<c r="${'ABC'[at]}${row}" t="inlineStr"><is><t>${text}</t></is></c>`
+  const rows = ['id url tenant', '1 https://a.example/ 007é'].map(
+    (row, at) =>
+      `<row r="${at + 1}">${row
+        .split(' ')
+        .map((text, column) => cellOf(text, column, at + 1))
+        .join('')}</row>`,
+  )
+  const [formats, type] = [
+    'http://schemas.openxmlformats.org',
+    'application/vnd.openxmlformats-officedocument.spreadsheetml',
+  ]
+  const main = `xmlns="${formats}/spreadsheetml/2006/main"`
+  const workbook = zipSync({
+    '[Content_Types].xml': strToU8(
+      `<Types xmlns="${formats}/package/2006/content-types"><Override PartName="/xl/workbook.xml" ContentType="${type}.sheet.main+xml"/><Override PartName="/xl/worksheets/sheet1.xml" ContentType="${type}.worksheet+xml"/></Types>`,
+    ),
+    'xl/workbook.xml': strToU8(`<workbook ${main}><sheets><sheet name="a" sheetId="1"/></sheets></workbook>`),
+    'xl/worksheets/sheet1.xml': strToU8(
+      `<worksheet ${main}><sheetData>${rows.join('')}</sheetData></worksheet>`,
+    ),
+  })
+  await cli('import workbook -', await converted('import workbook -', workbook))
+  expect((await client.webhooks.list({ stream: 'workbook' })).webhooks).toMatchObject([{ tenant: '007é' }])
 })
 
 it('imports settings in the spelling of any SDK', async () => {

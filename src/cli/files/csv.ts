@@ -1,9 +1,7 @@
 // Reads the rows of a CSV file while it arrives, as RFC 4180, Postgres and spreadsheets write them.
 import type { CsvError } from 'csv-parse'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { firstRows, isPadded, maxLookAhead } from './csv-padding.ts'
-import { otherKindOf } from './other-files.ts'
-import { maxValueBytes, type Source } from './source.ts'
+import { maxValueBytes, peek, type Source } from './source.ts'
 
 /** A row that has something in it. */
 export interface CsvRow {
@@ -16,52 +14,36 @@ export interface CsvRow {
   end: number
 }
 
-/**
- * The rows of a source. The first line decides whether commas, semicolons or tabs separate the cells.
- *
- * @param isExact whether a column can't have spaces around its values: see {@link isPadded}
- * @throws BAD_REQUEST if it is another kind of file, its quotes are broken, or a row is too long; ABORTED
- */
-export async function* readCsv(
-  { chunks }: Source,
-  isExact: (column: string) => boolean = () => false,
-): AsyncGenerator<CsvRow, void, undefined> {
-  const decoder = new TextDecoder()
-  let [text, end] = ['', 0]
-  let read: RowReader | undefined
-  async function* take(chunk: Uint8Array, isLast: boolean): AsyncGenerator<CsvRow, void, undefined> {
-    text += decoder.decode(chunk, { stream: !isLast })
-    end += chunk.length
-    if (read === undefined) {
-      const first = (isLast ? /\S[^\r\n]*|$/ : /\S[^\r\n]*/).exec(text)
-      if (first === null || (!isLast && first.index + first[0].length === text.length)) {
-        if (text.length > maxValueBytes) throw broken(1, tooLong)
-        return
-      }
-      // Excel's line `sep=;`
-      const named = /^"?sep=(.)/i.exec(first[0])?.[1]
-      const table = named === undefined ? text : text.replace(first[0], '')
-      const separator = named ?? separatorOf(first[0])
-      const [head = [], row] = firstRows(isLast ? `${table}\n` : table, separator)
-      if (row === undefined && !isLast && text.length < maxLookAhead) return
-      text = table
-      read = await createRowReader(
-        separator,
-        separator !== '\t' && isPadded(head, row ?? [], { separator, isExact }),
-      )
-    }
-    yield* read(text, end, isLast)
-    text = ''
-  }
-  for await (const chunk of chunks) yield* take(chunk, false)
-  yield* take(new Uint8Array(), true)
-}
+/** The header, after Excel's line `sep=;` if there is one. */
+const firstLines = /^\s*(?:"?sep=(.).*\s+)?(.*)([\r\n])?/i
 
-function separatorOf(firstLine: string): string {
-  const other = otherKindOf(firstLine)
-  if (other !== undefined) throw new MillraceError('BAD_REQUEST', `the file is ${other}`)
-  const counts = [',', ';', '\t'].map((one) => ({ one, count: firstLine.split(one).length }))
-  return counts.reduce((best, next) => (next.count > best.count ? next : best)).one
+/**
+ * The rows of a source. The header decides whether commas, semicolons or tabs separate the cells. In CSV, spaces belong
+ * to their cell, so they are only dropped if the header has them too, as in `id, url, tenant`.
+ *
+ * @throws BAD_REQUEST if its quotes are broken, or a row is too long; ABORTED
+ */
+export async function* readCsv(source: Source): AsyncGenerator<CsvRow, void, undefined> {
+  const [start, { chunks }] = await peek(source, (bytes) => Boolean(firstLines.exec(String(bytes))![3]))
+  const [, named, header = ''] = firstLines.exec(String(start))!
+  const separator =
+    named ?? [',', ';', '\t'].toSorted((a, b) => header.split(b).length - header.split(a).length)[0]!
+  const trim =
+    separator !== '\t' &&
+    header
+      .trim()
+      .split(separator)
+      .some((name) => /^ | $/.test(name))
+  const read = await createRowReader(separator, trim)
+  const decoder = new TextDecoder()
+  let end = 0
+  for await (const chunk of chunks) {
+    const text = decoder.decode(chunk, { stream: true })
+    const isFirst = end === 0
+    end += chunk.length
+    yield* read(isFirst && named ? text.replace(/\S.*/, '') : text, end, false)
+  }
+  yield* read(decoder.decode(), end, true)
 }
 
 /** Takes the next part of the file, and gives the rows that it completes, also those before a broken one. */

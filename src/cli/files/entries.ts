@@ -1,6 +1,7 @@
 // Cuts a file into JSON values while it is read: one value, several in a row (NDJSON), or the elements of arrays.
-import { isSpace } from '../../base/json/scan.ts'
+import type { JSONScanner } from 'jsonc-parser'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { withJq } from './conversions.ts'
 import { decodeUtf8, maxValueBytes, type Source } from './source.ts'
 
 /** Where an entry begins. */
@@ -25,6 +26,18 @@ export function placeName({ line, skip }: Place): string {
   return skip === 0 ? `line ${line}` : `line ${line}, entry ${skip + 1}`
 }
 
+/** White space, and the bytes of a byte-order mark: files that were joined with `cat` have one in the middle. */
+const blank = ' \t\r\n\xef\xbb\xbf'
+
+/** The parts of an array that can't follow each other. */
+const misplaced: Record<string, string> = {
+  'outside ,': 'commas between entries need "[" and "]" around them all',
+  '[ ,': 'there is no entry before a comma',
+  ', ,': 'there is no entry before a comma',
+  ', ]': 'there is a comma before "]"',
+  'entry entry': 'a comma is missing between two entries',
+}
+
 /**
  * The entries of a source. Only one of them is in memory at a time.
  *
@@ -32,140 +45,78 @@ export function placeName({ line, skip }: Place): string {
  * @throws BAD_REQUEST if an entry is too long or not UTF-8; INVALID_JSON if an array is broken; ABORTED
  */
 export async function* readEntries({ chunks }: Source, fromLine = 1): AsyncGenerator<Entry, void, undefined> {
-  const cutter = new Cutter(fromLine)
-  for await (const chunk of chunks) yield* cutter.read(chunk)
-  yield* cutter.finish()
-}
-
-const [newline, quote, backslash, comma, colon] = Buffer.from('\n"\\,:')
-const [openBrace, closeBrace, openBracket, closeBracket] = Buffer.from('{}[]')
-/** Files that were joined with `cat` also have one in the middle. */
-const byteOrderMark = Buffer.from('\ufeff')
-
-/** An entry whose end hasn't been read yet. */
-interface OpenEntry extends Place {
-  parts: Uint8Array[]
-  bytes: number
-  depth: number
-  inString: boolean
-  escaped: boolean
-  /** The last byte outside strings that isn't white space. */
-  last?: number
-}
-
-/** Takes the next byte. An entry also ends where it can't be JSON, so that a cut-off line doesn't swallow the file. */
-function advance(entry: OpenEntry, byte: number): 'goes on' | 'ends' | 'has ended' {
-  if (entry.inString) {
-    entry.inString = entry.escaped || byte !== quote
-    entry.escaped = !entry.escaped && byte === backslash
-    return byte === newline ? 'has ended' : 'goes on'
+  const { createScanner } = await import('jsonc-parser')
+  // the text is in Latin-1, so that positions count bytes
+  let [text, position, wantedBytes] = ['', 0, 0]
+  let [line, skip, ignoredLine, last] = [1, 0, 0, 'outside']
+  function refuse(problem: string | undefined): void {
+    if (problem !== undefined && line >= fromLine)
+      throw new MillraceError('INVALID_JSON', `line ${line} is not valid JSON: ${problem}`)
   }
-  const { last, depth } = entry
-  const begun = last !== undefined
-  if (begun && depth === 0 && (byte === newline || byte === comma || byte === closeBracket))
-    return 'has ended'
-  if (isSpace(byte)) return 'goes on'
-  entry.last = byte
-  entry.inString = byte === quote
-  if (byte === closeBrace || byte === closeBracket) return --entry.depth > 0 ? 'goes on' : 'ends'
-  if (byte !== openBrace && byte !== openBracket) return 'goes on'
-  entry.depth += 1
-  return !begun || last === colon || last === comma || last === openBracket ? 'goes on' : 'has ended'
-}
-
-/** The state between the chunks of a file. */
-class Cutter {
-  readonly #fromLine: number
-  #line = 1
-  #onLine = 0
-  #position = 0
-  #ignoredLine = 0
-  /** What was read last of the surrounding array. Null: there is none. */
-  #array: 'bracket' | 'element' | 'comma' | null = null
-  #open: OpenEntry | null = null
-
-  constructor(fromLine: number) {
-    this.#fromLine = fromLine
+  function* take(start: number, end: number): Generator<Entry, void, undefined> {
+    const [place, written] = [{ line, skip: skip++ }, text.slice(start, end)]
+    if (written.includes('\n')) [line, skip] = [line + written.split('\n').length - 1, 0]
+    if (place.line < fromLine) return
+    const endsLine = /^\r?(?:\n|$)/.test(text.slice(end, end + 3))
+    const next = endsLine ? { line: line + 1, skip: 0 } : { line: place.line, skip: place.skip + 1 }
+    const decoded = decodeUtf8([Buffer.from(written, 'latin1')], placeName(place))
+    yield { line: place.line, skip: place.skip, end: position + end, next, text: decoded }
   }
-
-  *read(chunk: Uint8Array): Generator<Entry, void, undefined> {
-    let from = 0
-    for (let at = 0; at < chunk.length;) {
-      const byte = chunk[at]!
-      if (this.#open === null) {
-        this.#between(byte)
-        from = at
+  function* cut(isLast: boolean): Generator<Entry, void, undefined> {
+    const scanner = createScanner(text)
+    let at = 0
+    for (let end = 1; at < text.length; at = end++) {
+      const [first, isOutside] = [text[at]!, last === 'outside']
+      if (first === '\n') [line, skip] = [line + 1, 0]
+      if (blank.includes(first)) continue
+      if (isOutside && first !== '[' && line < fromLine) ignoredLine = line
+      if (ignoredLine === line) continue
+      const part = (isOutside ? '[,' : '],').includes(first) ? first : 'entry'
+      refuse(misplaced[`${last} ${part}`])
+      if (part === 'entry') {
+        end = endOfEntry(scanner, text, at)
+        if (end - at > maxValueBytes) throw tooLong({ line, skip })
+        if (end + 1 >= text.length && text[end] !== '\n' && !isLast) break
+        yield* take(at, end)
       }
-      const state = this.#open === null ? 'goes on' : advance(this.#open, byte)
-      if (state !== 'has ended') {
-        at += 1
-        if (byte === newline) [this.#line, this.#onLine] = [this.#line + 1, 0]
-      }
-      if (state === 'goes on') continue
-      this.#keep(chunk.subarray(from, at))
-      yield* this.#close(this.#position + at, chunk[chunk[at] === 0x0d ? at + 1 : at] === newline)
+      last = part === ']' || (isOutside && part === 'entry') ? 'outside' : part
     }
-    this.#keep(chunk.subarray(from))
-    this.#position += chunk.length
+    ;[text, position] = [text.slice(at), position + at]
+    // an unfinished entry is scanned again from its start, so wait until it has doubled
+    wantedBytes = Math.min(2 * text.length, maxValueBytes)
   }
+  for await (const chunk of chunks) {
+    text += Buffer.from(chunk).toString('latin1')
+    if (text.length > wantedBytes) yield* cut(false)
+  }
+  yield* cut(true)
+  if (last !== 'outside') refuse('the file ends before the "]" of its array')
+}
 
-  *finish(): Generator<Entry, void, undefined> {
-    yield* this.#close(this.#position, true)
-    if (this.#array !== null) this.#refuse('the file ends before the "]" of its array')
-  }
+/** An entry also ends where it can't be JSON, so that a cut-off line doesn't swallow the file. */
+function endOfEntry(scanner: JSONScanner, text: string, start: number): number {
+  let [depth, last] = [0, ':']
+  scanner.setPosition(start)
+  do {
+    scanner.scan()
+    const [at, end] = [scanner.getTokenOffset(), scanner.getPosition()]
+    const first = text[at]
+    // the scanner knows comments, which JSON doesn't have
+    if (first === '/') return at + 1
+    if (first === undefined || (scanner.getTokenError() && /[\r\n]/.test(text.charAt(end)))) return end
+    if (first === '{' || first === '[') {
+      if (!':,['.includes(last)) return at
+      depth += 1
+    } else if (first === '}' || first === ']') depth -= 1
+    if (first > ' ') last = first
+  } while (depth > 0)
+  return scanner.getPosition()
+}
 
-  #between(byte: number): void {
-    if (isSpace(byte) || this.#ignoredLine === this.#line) return
-    if (this.#array !== null) return this.#inArray(byte)
-    if (byteOrderMark.includes(byte)) return
-    if (byte === openBracket) this.#array = 'bracket'
-    else if (this.#line < this.#fromLine) this.#ignoredLine = this.#line
-    else if (byte === comma) this.#refuse('commas between entries need "[" and "]" around them all')
-    else this.#begin()
-  }
-
-  #inArray(byte: number): void {
-    if (byte === closeBracket) {
-      if (this.#array === 'comma') this.#refuse('there is a comma before "]"')
-      this.#array = null
-    } else if (byte === comma) {
-      if (this.#array !== 'element') this.#refuse('there is no entry before a comma')
-      this.#array = 'comma'
-    } else {
-      if (this.#array === 'element') this.#refuse('a comma is missing between two entries')
-      this.#array = 'element'
-      this.#begin()
-    }
-  }
-
-  #begin(): void {
-    const [line, skip] = [this.#line, this.#onLine++]
-    this.#open = { line, skip, parts: [], bytes: 0, depth: 0, inString: false, escaped: false }
-  }
-
-  #keep(part: Uint8Array): void {
-    const open = this.#open
-    if (open === null || open.line < this.#fromLine) return
-    open.parts.push(part)
-    open.bytes += part.length
-    if (open.bytes > maxValueBytes)
-      throw new MillraceError(
-        'BAD_REQUEST',
-        `${placeName(open)} is longer than the limit of ${maxValueBytes} bytes`,
-      )
-  }
-
-  #close(end: number, endsLine: boolean): Entry[] {
-    const open = this.#open
-    this.#open = null
-    if (open === null || open.line < this.#fromLine) return []
-    const { line, skip } = open
-    const next = endsLine ? { line: this.#line + 1, skip: 0 } : { line, skip: skip + 1 }
-    return [{ line, skip, end, next, text: decodeUtf8(open.parts, placeName(open)) }]
-  }
-
-  #refuse(problem: string): void {
-    if (this.#line >= this.#fromLine)
-      throw new MillraceError('INVALID_JSON', `line ${this.#line} is not valid JSON: ${problem}`)
-  }
+function tooLong(place: Place): MillraceError {
+  const advice = `. If it is an API's response${withJq('.data[]')}`
+  return new MillraceError(
+    'BAD_REQUEST',
+    `${placeName(place)} is longer than the limit of ${maxValueBytes} bytes${advice}`,
+  )
 }

@@ -1,9 +1,8 @@
-import { createReadStream } from 'node:fs'
-import { stat } from 'node:fs/promises'
-import { buffer } from 'node:stream/consumers'
+import { open } from 'node:fs/promises'
 import { MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
-import { asUtf8, encodingOf } from '../../runtime/node/text-file.ts'
+import { assertText, decodeText, encodingOf } from '../../runtime/node/text-file.ts'
 import type { Io } from '../io.ts'
+import { fromWorkbook } from './conversions.ts'
 
 /** A file or stdin, as UTF-8. */
 export interface Source {
@@ -18,33 +17,43 @@ export const maxValueBytes = 4 * 1024 * 1024
 /**
  * Opens a file, or stdin for `-`.
  *
- * @throws BAD_REQUEST if it can't be read
+ * @throws BAD_REQUEST if it can't be read, or is not text
  */
 export async function openSource(io: Io, file: string): Promise<Source> {
-  if (file === '-') return { chunks: chunksOf(io, io.stdin, 'stdin'), totalBytes: null }
-  try {
-    const found = await stat(file)
-    if (found.isDirectory()) throw new MillraceError('BAD_REQUEST', `${file} is a folder`)
-    // positions count bytes of UTF-8
-    const hasSize = found.isFile() && encodingOf(await buffer(createReadStream(file, { end: 1 }))) === 'utf-8'
-    return { chunks: chunksOf(io, createReadStream(file), file), totalBytes: hasSize ? found.size : null }
-  } catch (error) {
-    if (error instanceof MillraceError) throw error
-    const { code } = error as NodeJS.ErrnoException
-    const problem = code === 'ENOENT' ? 'there is no such file' : (code ?? String(error))
-    throw new MillraceError('BAD_REQUEST', `${file} cannot be read: ${problem}`, { cause: error })
+  const name = file === '-' ? 'stdin' : file
+  const opened = file === '-' ? { chunks: io.stdin, totalBytes: null } : await openFile(file)
+  // the first 16 bytes of a workbook or an archive have a zero
+  const [start, { chunks, totalBytes }] = await peek(opened, ({ length }) => length >= 16)
+  const encoding = encodingOf(start)
+  async function* asUtf8(): Source['chunks'] {
+    const decoder = new TextDecoder(encoding, { fatal: true })
+    try {
+      for await (const chunk of chunks) {
+        assertText(decodeText(start.subarray(0, 16)), name, fromWorkbook)
+        yield encoding === 'utf-8' ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }))
+      }
+      decoder.decode()
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error
+      throw new MillraceError('BAD_REQUEST', `${name} is not valid UTF-16`, { cause: error })
+    }
+    // Ctrl-C ends stdin, which must not look like the end of the file
+    if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
   }
+  // positions count bytes of UTF-8
+  return { chunks: asUtf8(), totalBytes: encoding === 'utf-8' ? totalBytes : null }
 }
 
-async function* chunksOf(io: Io, bytes: Source['chunks'], name: string): Source['chunks'] {
-  try {
-    yield* asUtf8(bytes)
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error
-    throw new MillraceError('BAD_REQUEST', `${name} is not valid UTF-16`, { cause: error })
-  }
-  // Ctrl-C ends stdin, which must not look like the end of the file
-  if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
+async function openFile(file: string): Promise<Source> {
+  const handle = await open(file).catch((error: NodeJS.ErrnoException) => {
+    const problem = error.code === 'ENOENT' ? 'there is no such file' : error.code
+    throw new MillraceError('BAD_REQUEST', `${file} cannot be read: ${problem}`, { cause: error })
+  })
+  const found = await handle.stat()
+  if (!found.isDirectory())
+    return { chunks: handle.createReadStream(), totalBytes: found.isFile() ? found.size : null }
+  await handle.close()
+  throw new MillraceError('BAD_REQUEST', `${file} is a folder`)
 }
 
 /**
@@ -75,31 +84,25 @@ export function decodeUtf8(parts: Uint8Array[], name: string): string {
   }
 }
 
-const ignorable = new Set(Buffer.from(' \t\r\n\ufeff'))
-
-/** Looks at the beginning of a source, and returns one that still has it. An empty one counts as JSON. */
-export async function sniffJson({
-  chunks,
-  totalBytes,
-}: Source): Promise<{ isJson: boolean; source: Source }> {
+/** Reads the start of a source, up to {@link maxValueBytes}, and returns a source that still has it. */
+export async function peek(
+  { chunks, totalBytes }: Source,
+  isEnough: (start: Buffer) => boolean,
+): Promise<[start: Buffer, source: Source]> {
   const rest = chunks[Symbol.asyncIterator]()
-  const seen: Uint8Array[] = []
-  let first: number | undefined
-  for (let bytes = 0; first === undefined && bytes <= maxValueBytes;) {
+  let start = Buffer.of()
+  while (!isEnough(start) && start.length <= maxValueBytes) {
     const { done, value } = await rest.next()
     if (done) break
-    seen.push(value)
-    bytes += value.length
-    first = (value as Uint8Array).find((byte) => !ignorable.has(byte))
+    start = Buffer.concat([start, value])
   }
   async function* again(): Source['chunks'] {
     try {
-      yield* seen.splice(0)
+      yield start
       yield* { [Symbol.asyncIterator]: () => rest }
     } finally {
       await rest.return?.()
     }
   }
-  const isJson = first === undefined || '{['.includes(String.fromCharCode(first))
-  return { isJson, source: { chunks: again(), totalBytes } }
+  return [start, { chunks: again(), totalBytes }]
 }

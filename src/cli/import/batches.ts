@@ -7,19 +7,14 @@ import type { Line } from './lines.ts'
 /** Below the server's limit of 1 MiB. A single longer endpoint is sent alone, and the server decides. */
 const maxBytes = 900 * 1024
 
-/** Groups lines. If reading fails, the lines before are still returned. */
+/** Groups lines. */
 export async function* inParts(lines: AsyncIterable<Line>): AsyncGenerator<Line[], void, undefined> {
   let [part, start]: [Line[], number] = [[], 0]
-  try {
-    for await (const line of lines) {
-      part.push(line)
-      if (part.length < maxImported && line.end - start < maxBytes) continue
-      yield part
-      ;[part, start] = [[], line.end]
-    }
-  } catch (error) {
-    if (part.length > 0) yield part
-    throw error
+  for await (const line of lines) {
+    part.push(line)
+    if (part.length < maxImported && line.end - start < maxBytes) continue
+    yield part
+    ;[part, start] = [[], line.end]
   }
   if (part.length > 0) yield part
 }

@@ -1,7 +1,8 @@
+import { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { placeName } from '../files/entries.ts'
-import { openSource, sniffJson } from '../files/source.ts'
+import { openSource, peek } from '../files/source.ts'
 import type { Cli } from '../io.ts'
 import { list } from '../options.ts'
 import { createProgress } from '../publish/progress.ts'
@@ -10,7 +11,6 @@ import { counted } from '../../base/errors/text.ts'
 import { inParts } from './batches.ts'
 import { createImporter, type ImportFlags } from './importer.ts'
 import { csvLines, jsonLines, type Line } from './lines.ts'
-import { mapAhead } from './map-ahead.ts'
 import { createReport, type Outcome } from './report.ts'
 import { createTypeCheck } from './undeclared-types.ts'
 
@@ -57,7 +57,8 @@ export function addImport(program: Command, cli: Cli): void {
 async function importAll(call: Call<ImportFlags>, stream: string, file: string): Promise<void> {
   const { flags } = call
   const { io } = call.cli
-  const { isJson, source } = await sniffJson(await openSource(io, file))
+  const [start, source] = await peek(await openSource(io, file), (bytes) => /\S/.test(String(bytes)))
+  const isJson = /^\s*(?:[{[]|$)/.test(String(start))
   const isTable = !isJson || flags.table === true
   const lines = isJson ? jsonLines(source, flags) : csvLines(source, flags)
   const progress = createProgress(io, { name: stream, total: source.totalBytes, unit: 'endpoints' })
@@ -85,35 +86,50 @@ async function importAll(call: Call<ImportFlags>, stream: string, file: string):
   if (counts.failed > 0) call.cli.exitCode = 1
 }
 
-function outcomesOf(
+/** After the first error, it starts nothing new, returns the outcomes of what has succeeded, and then throws. */
+async function* outcomesOf(
   call: Call<ImportFlags>,
   stream: string,
   lines: AsyncIterable<Line>,
 ): AsyncIterable<{ outcome: Outcome; end: number }[]> {
   const importOne = createImporter(call, stream)
   const checkTypes = createTypeCheck(call, stream)
+  const failures: unknown[] = []
+  let unreadable: unknown
   async function* limited(): AsyncIterable<Line> {
     let read = 0
-    for await (const line of lines) {
-      if (call.options.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
-      if (++read > maxEndpoints)
-        throw invalidInput(
-          placeName(line),
-          `is over the limit of ${maxEndpoints} endpoints: split the file there`,
-        )
-      yield line
+    try {
+      for await (const line of lines) {
+        if (failures.length > 0) return
+        if (call.options.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
+        if (++read > maxEndpoints)
+          throw invalidInput(
+            placeName(line),
+            `is over the limit of ${maxEndpoints} endpoints: split the file there`,
+          )
+        yield line
+      }
+    } catch (error) {
+      // a stream drops the parts that it still holds when it fails
+      unreadable = error
     }
   }
-  return mapAhead(inParts(limited()), partsAtOnce, (part) =>
-    part.map(async ({ line, end, endpoint }) => {
-      const { origin, tenant, url } = endpoint
-      const { result, id, problem, warnings: stored = [] } = await importOne(endpoint)
-      const all =
-        result === 'failed'
-          ? []
-          : [...stored, ...endpoint.warnings, ...(await checkTypes(endpoint.input?.types))]
-      const warnings = all.length > 0 ? all : undefined
-      return { end, outcome: { line, origin, tenant, url, result, id, problem, warnings } }
-    }),
-  )
+  async function importLine({ line, end, endpoint }: Line): Promise<{ outcome: Outcome; end: number }> {
+    const { origin, tenant, url } = endpoint
+    const { result, id, problem, warnings: stored = [] } = await importOne(endpoint)
+    const all =
+      result === 'failed'
+        ? []
+        : [...stored, ...endpoint.warnings, ...(await checkTypes(endpoint.input?.types))]
+    const warnings = all.length > 0 ? all : undefined
+    return { end, outcome: { line, origin, tenant, url, result, id, problem, warnings } }
+  }
+  async function importPart(part: Line[]): Promise<object[]> {
+    const all = await Promise.allSettled(failures.length > 0 ? [] : part.map(importLine))
+    for (const one of all) if (one.status === 'rejected') failures.push(one.reason)
+    return all.filter((one) => one.status === 'fulfilled').map(({ value }) => value)
+  }
+  const options = { concurrency: partsAtOnce, highWaterMark: 0 }
+  yield* Readable.from(inParts(limited())).map(importPart, options)
+  if (failures.length > 0 || unreadable) throw failures[0] ?? unreadable
 }

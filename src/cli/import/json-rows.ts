@@ -2,6 +2,7 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { objectSlices } from '../../base/json/slices.ts'
+import { toList } from '../files/conversions.ts'
 import { placeName, type Entry } from '../files/entries.ts'
 import { columnsOf, type Columns } from './columns.ts'
 import type { ForeignEndpoint } from './endpoints.ts'
@@ -20,7 +21,8 @@ export function createJsonRows(flags: ImportFlags): (value: unknown, entry: Entr
     const names = Object.keys(value)
     const key = JSON.stringify(names)
     if (key !== last?.key) {
-      assertNoWrapper(value, entry)
+      const conversion = !names.some((name) => /^url$/i.test(name)) && toList(value)
+      if (conversion) throw invalidInput(placeName(entry), `is not a row${conversion}`)
       last = { key, columns: columnsOf(names, flags.ignore ?? [], entry.line) }
     }
     const { fields } = last.columns
@@ -56,13 +58,6 @@ function problemIn(field: string, text: string): string | false {
     (field === 'tenant' || field === 'secret') &&
     'is a number with a fraction or an exponent, so it may be rounded: export it as text'
   )
-}
-
-function assertNoWrapper(value: Record<string, unknown>, entry: Entry): void {
-  if (Object.keys(value).some((name) => /^url$/i.test(name))) return
-  const [name] = Object.entries(value).find(([, rows]) => Array.isArray(rows) && isObject(rows[0])) ?? []
-  if (name !== undefined)
-    throw invalidInput(placeName(entry), `has its rows inside "${name}": the file needs only that array`)
 }
 
 /** Returns a function that warns of limiting fields that some rows have and others lack. */

@@ -1,17 +1,16 @@
 // Reads the endpoints of a file, whichever kind it is.
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { parseJson } from '../../base/json/scan.ts'
+import { fromDatabase } from '../files/conversions.ts'
 import { readCsv, type CsvRow } from '../files/csv.ts'
 import { placeName, readEntries, type Entry } from '../files/entries.ts'
-import { causeOfInvalidJson } from '../files/other-files.ts'
 import type { Source } from '../files/source.ts'
 import { usageError } from '../usage-error.ts'
 import { columnsOf, isField, type Columns } from './columns.ts'
 import { readEndpoint, type ForeignEndpoint } from './endpoints.ts'
 import type { ImportFlags } from './importer.ts'
 import { createJsonRows } from './json-rows.ts'
-import { exact, readTableRow, unreadable } from './table-rows.ts'
-import { plain } from './unknown-columns.ts'
+import { readTableRow, unreadable } from './table-rows.ts'
 
 /** An endpoint, and where it is in its file. */
 export interface Line extends Pick<Entry, 'line' | 'skip' | 'end'> {
@@ -43,16 +42,15 @@ function valueOf(entry: Entry): unknown {
       /: (?:Unexpected token|JSON Parse error|").*/s,
       ': unexpected token',
     )
-    const cause = causeOfInvalidJson(entry.text)
-    throw new MillraceError(error.code, cause === undefined ? message : `${message}; ${cause}`)
+    const advice = 'If psql has written the file, run the query with `psql -At`: COPY adds backslashes'
+    throw new MillraceError(error.code, `${message}. ${advice}`)
   }
 }
 
 /** A CSV file has the rows of a table, after one with the names of its columns. */
 export async function* csvLines(source: Source, flags: ImportFlags): Lines {
   let head: Head | undefined
-  const kept = new Set(exact.filter((field) => !flags.ignore?.map(plain).includes(field)))
-  for await (const row of readCsv(source, (column) => kept.has(plain(column)))) {
+  for await (const row of readCsv(source)) {
     if (head === undefined) head = headOf(row, flags)
     else yield { line: row.line, skip: 0, end: row.end, endpoint: readCsvRow(row, head, flags) }
   }
@@ -69,7 +67,7 @@ function headOf({ cells, line }: CsvRow, flags: ImportFlags): Head {
   if (!names.some(isField) || names.some((name) => name.includes('://')))
     throw new MillraceError(
       'BAD_REQUEST',
-      `line ${line} must be JSON, or name the columns, such as id,url,tenant,secret: remove titles above them, or add \`header\` to psql's \\copy`,
+      `line ${line} must be JSON, or name the columns, such as id,url,tenant,secret, with commas, semicolons or tabs between them: remove titles above them. Instead of SQL, HTML or a table that is printed for people, ${fromDatabase}`,
     )
   if (names.length === 2 && !names.every(isField))
     throw new MillraceError(

@@ -5,6 +5,7 @@ import { webhookSettings, type WebhookInput } from '../../base/api/webhook.ts'
 import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.ts'
 import { canonicalJson } from '../../base/json/canonical-json.ts'
 import { isObject } from '../../base/json/is-object.ts'
+import { toList } from '../files/conversions.ts'
 import { withFileName, type FieldNames } from './field-names.ts'
 import { tenantFields } from './tenant.ts'
 import { mayNarrow, plain } from './unknown-columns.ts'
@@ -165,6 +166,9 @@ function readFields<Fields>(
 export const noSecret =
   'it has no secret, so the customer needs a new one: see `millrace webhooks rotate-secret`'
 
+const fromSvix =
+  "Svix's own lists have no secrets: export with `node node_modules/millrace/examples/migrate/svix-endpoints.mjs`"
+
 const destinationProblems: Record<string, string> = {
   fifoEndpoint:
     "it is a FIFO endpoint, which gets batches: once the customer takes single events, create a webhook with ordering 'stream'",
@@ -195,7 +199,7 @@ export function readSvix(entry: object): Translation {
         (destinationProblems[destination] ?? `it is of type ${destination}, not a webhook`),
       url === '' &&
         destination === undefined &&
-        'it is not an endpoint, because it has no url: the file needs one endpoint per line, or an array of them',
+        `it is not an endpoint, because it has no url: the file needs one endpoint per line, or an array of them${toList(entry)}. ${fromSvix}`,
       otherKind(entry) || narrowedBy(others, entry, '"disabled": true, "eventTypes" or "filter"'),
       typesProblem(endpoint, names),
       Boolean(channels?.length || channelsQuery) &&

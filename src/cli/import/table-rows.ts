@@ -22,7 +22,7 @@ export interface TableRow {
 }
 
 /** The fields that are taken character for character. */
-export const exact = ['id', 'tenant', 'secret']
+const exact = ['id', 'tenant', 'secret']
 
 /** Slack and Discord verify no signature. */
 const chatUrl = /^https:\/\/(hooks\.slack|discord|discordapp)\.com\//

@@ -2,6 +2,7 @@ import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts
 import { isObject } from '../../base/json/is-object.ts'
 import { objectSlices } from '../../base/json/slices.ts'
 import { capitalsHint, checkJson } from '../check-json.ts'
+import { toEvents } from '../files/conversions.ts'
 import { placeName, type Entry } from '../files/entries.ts'
 import { jsonLine } from '../printable.ts'
 
@@ -50,7 +51,10 @@ function eventText(entry: Entry): string {
   const name = placeName(entry)
   const event = checkJson(entry.text, name, 1)
   if (!isObject(event) || !('type' in event && 'data' in event))
-    throw invalidInput(name, `must be an event: {"type":…,"data":…}${capitalsHint(event, ['type', 'data'])}`)
+    throw invalidInput(
+      name,
+      `must be an event: {"type":…,"data":…}${capitalsHint(event, ['type', 'data'])}${toEvents(event)}`,
+    )
   return 'offset' in event ? fromTail(objectSlices(entry.text, name), event.dataText) : entry.text
 }
 

@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Settings } from '../../admin/settings/settings.ts'
+import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { explainFolder } from './open-database.ts'
-import { decodeText } from './text-file.ts'
+import { readTextFile } from './text-file.ts'
 
 /** The file with the root key of a development server, in the data folder. */
 export const rootKeyFile = 'root-key'
@@ -56,8 +57,9 @@ export function randomKey(prefix: string): string {
 /** Reads a key from the data folder; null if there is none. */
 export async function readLocalKey(dataDir: string, file: string): Promise<string | null> {
   try {
-    return decodeText(await readFile(join(dataDir, file))).trim() || null
-  } catch {
+    return readTextFile(join(dataDir, file)).trim() || null
+  } catch (error) {
+    if (isMillraceError(error)) throw error
     return null
   }
 }

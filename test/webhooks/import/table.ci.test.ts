@@ -97,10 +97,10 @@ it.each(files)('gives the same webhooks from %s', async (_name, file, ...flags) 
 })
 
 it.each([' as typed ', ' "Big" shop', ' "quoted"', ' "open'])(
-  'keeps the description %j in a file that is valid with its spaces',
+  'keeps the description %j in a file whose header has no spaces',
   async (description) => {
     const stream = freshName()
-    await cli(stream, `id, tenant, url, description\n1,acme, ${url},${description}`)
+    await cli(stream, `id,tenant,url,description\n1,acme, ${url},${description}`)
     expect((await client.webhooks.list({ stream })).webhooks).toMatchObject([{ description }])
   },
 )
@@ -110,8 +110,7 @@ it('drops the same spaces wherever a chunk ends', async () => {
   for (let at = 0; at <= bytes.length; at++) {
     const chunks = Readable.from([bytes.subarray(0, at), bytes.subarray(at)])
     const found: unknown[] = []
-    for await (const { line, cells } of readCsv({ chunks, totalBytes: null }, () => true))
-      found.push([line, ...cells])
+    for await (const { line, cells } of readCsv({ chunks, totalBytes: null })) found.push([line, ...cells])
     expect(found).toEqual([
       [1, 'a', 'b'],
       [3, '1\n', ' 2'],
