@@ -44,12 +44,9 @@ function namingFile<Result>(sources: Io['sources'], read: () => Result): Result 
 /** A line that can't be read must not leave a command with the embedded database. */
 function assertAddressesRead(env: Io['env'], unreadable: Io['unreadable'] = {}): void {
   const hasAddress = addressSettings.some((name) => env[name]?.trim())
-  for (const name of addressSettings) {
-    if (/^\s*[‘-‟«»]/.test(env[name] ?? ''))
-      refuseSetting(name, 'is in curly quotes: use straight ones, or none')
+  for (const name of addressSettings)
     if (!hasAddress && (env[name] ?? env.DATABASE_URL) === undefined && unreadable[name])
       refuseSetting(name, `can't be read (${unreadable[name]})`)
-  }
 }
 
 /** Where the address of the database came from, such as `DATABASE_URL in .env.local`. */

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { assertLoaded, loaderMistakeIn } from '../admin/settings/loader-mistakes.ts'
 import { createClient, type Client } from '../client/client.ts'
 import { isLoopback } from '../postgres/db/address/is-local.ts'
 import { unquoted } from '../postgres/db/address/read-address.ts'
@@ -26,6 +27,7 @@ const defaultUrl = 'http://localhost:8787'
 export function findServer(env: Io['env'], sources: Io['sources'] = {}): Server {
   const local = readLocalUrl(folderOf(env))
   const named = local !== null && sources.MILLRACE_URL ? '' : unquoted(pastedUrl(env.MILLRACE_URL ?? ''))
+  assertLoaded('MILLRACE_URL', named)
   const url = named || local || defaultUrl
   const file = named ? sources.MILLRACE_URL : undefined
   // never send a key to another machine than the one that it was written down for
@@ -52,7 +54,8 @@ export function connect(io: Io): Client {
   } catch (error) {
     if (!isMillraceError(error)) throw error
     const setting = error.details.field === 'url' ? 'MILLRACE_URL' : (key?.source ?? 'MILLRACE_KEY')
-    const problem = error.message.replace(/^\w+ /, '')
+    const problem =
+      loaderMistakeIn(setting === 'MILLRACE_URL' ? url : key!.value) ?? error.message.replace(/^\w+ /, '')
     throw new MillraceError('INVALID_SETTING', `${setting} ${problem}`, { details: { setting } })
   }
 }
@@ -67,7 +70,8 @@ function keyFromFolder(env: Io['env']): Server['key'] {
   try {
     const value = readTextFile(source).trim()
     return value === '' ? null : { value, source }
-  } catch {
+  } catch (error) {
+    if (isMillraceError(error)) throw error
     // missing, or owned by another user: the server will say that it needs a key
     return null
   }

@@ -1,3 +1,4 @@
+import { loaderMistakeInKey } from '../admin/settings/loader-mistakes.ts'
 import { isMillraceError, type MillraceError } from '../base/errors/millrace-error.ts'
 import { isLoopback } from '../postgres/db/address/is-local.ts'
 import { findServer } from './connection.ts'
@@ -44,6 +45,8 @@ function reasonOf(cause: unknown): string {
 
 function unauthorized(io: Io): string {
   const { url, key } = findServer(io.env, io.sources)
+  const mistake = key && loaderMistakeInKey(key.value)
+  if (mistake) return `the server at ${url} does not accept the key: ${key.source} ${mistake}`
   if (key !== null)
     return `the server at ${url} does not accept the key from ${key.source}: set MILLRACE_KEY to one of its API keys, or to its MILLRACE_ROOT_KEY`
   return `the server at ${url} requires a key: set MILLRACE_KEY${

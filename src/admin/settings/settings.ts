@@ -1,8 +1,14 @@
 import { isLocalDatabase } from '../../postgres/db/address/is-local.ts'
-import { readAddress, refuseSetting as refuse, unquoted } from '../../postgres/db/address/read-address.ts'
+import {
+  mayBeCut,
+  readAddress,
+  refuseSetting as refuse,
+  unquoted,
+} from '../../postgres/db/address/read-address.ts'
 import { readCertificates } from '../../postgres/db/address/read-certificates.ts'
 import { environmentNameRule, isEnvironmentName } from '../../base/names/labels.ts'
 import { assertSchemaName } from '../../base/names/names.ts'
+import { assertLoaded, loaderMistakeIn } from './loader-mistakes.ts'
 import { platformEnvironment } from './platform-environment.ts'
 import { assertNoMisspelledSetting } from './unknown-settings.ts'
 import { parseAllowedTargets } from '../../webhooks/sending/targets/allowed-targets.ts'
@@ -296,7 +302,11 @@ function doorbellSecret(env: Environment): string | null {
   const name = 'MILLRACE_DOORBELL_SECRET'
   const value = exactText(env, name)
   if (value !== null && !/^[\x21-\x7e]{24,256}$/.test(value))
-    refuse(name, 'must have 24 to 256 printable ASCII characters without spaces (openssl rand -hex 24)')
+    refuseKey(
+      name,
+      value,
+      'must have 24 to 256 printable ASCII characters without spaces (openssl rand -hex 24)',
+    )
   if (value !== null && isGuessable(value))
     refuse(name, 'is too easy to guess: use a random one (openssl rand -hex 24)')
   return value
@@ -318,7 +328,10 @@ function origin(value: string): string {
 }
 
 function text(env: Environment, name: string): string | null {
-  return unquoted(exactText(env, name) ?? '') || null
+  const value = exactText(env, name) ?? ''
+  // a bundle of certificates can have comments, and a folder any name
+  if (name !== 'MILLRACE_DATABASE_CA' && name !== 'MILLRACE_DATA_DIR') assertLoaded(name, value)
+  return unquoted(value) || null
 }
 
 /** Keys keep their quotes: secrets may have been encrypted with them. */
@@ -373,9 +386,14 @@ function oneOf<Choice extends string>(
 /** Anyone who guesses this key has full access. */
 function secretKey(env: Environment, name: string): string | null {
   const value = exactText(env, name)
-  if (value !== null && value.length < 16) refuse(name, `must have at least 16 characters: ${keyAdvice}`)
+  if (value !== null && value.length < 16)
+    refuseKey(name, value, `must have at least 16 characters: ${keyAdvice}`)
   if (value !== null && isGuessable(value)) refuse(name, `is too easy to guess: ${keyAdvice}`)
   return value
+}
+
+function refuseKey(name: string, value: string, problem: string): never {
+  return refuse(name, loaderMistakeIn(value) ?? `${problem}. ${mayBeCut}`)
 }
 
 const placeholders = /change.?me|password|secret|example|placeholder/g

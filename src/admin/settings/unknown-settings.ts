@@ -1,4 +1,5 @@
 import { refuseSetting } from '../../postgres/db/address/read-address.ts'
+import { loaderMistakeInKey } from './loader-mistakes.ts'
 import type { Environment } from './settings.ts'
 import { distance } from '../../base/errors/nearest-name.ts'
 
@@ -71,9 +72,16 @@ const unsafeToMiss = new Set(['MILLRACE_SCHEMA', 'MILLRACE_ENVIRONMENT', 'MILLRA
 /**
  * Other unknown names only get a warning, because apps use the prefix too, and so does Kubernetes for a service.
  *
- * @throws INVALID_SETTING if a setting that is unsafe to miss is absent, and a variable has almost its name
+ * @throws INVALID_SETTING if a setting that is unsafe to miss is absent, and a variable has almost its name; or if
+ *   a name begins with a byte-order mark, which `node --env-file` keeps
  */
 export function assertNoMisspelledSetting(env: Environment): void {
+  for (const name of ['DATABASE_URL', 'DATABASE_URL_UNPOOLED', ...knownSettings])
+    if (env[`\ufeff${name}`] && env[name] === undefined)
+      refuseSetting(
+        name,
+        'has a byte-order mark before its name: save its file as UTF-8 without one (no BOM)',
+      )
   for (const { name, nearest } of unknownSettings(env)) {
     if (nearest === null || !unsafeToMiss.has(nearest) || env[nearest] || !env[name]) continue
     // these can be an app's own: a second schema, and the scheme of a URL
@@ -87,20 +95,18 @@ interface WarningLog {
 }
 
 /**
- * Warns of unknown names, and of values that have kept a comment or quotes from their file. Such a value is still used,
+ * Warns of unknown names, and of keys that have kept a comment or quotes from their file. Such a key is still used,
  * because secrets may have been encrypted with it.
  */
 export function warnOfMistakenSettings(env: Environment, log: WarningLog): void {
   warnOfUnknownSettings(env, log)
   for (const setting of knownSettings) {
     const value = env[setting]
-    // a bundle of certificates can have comments
-    if (typeof value !== 'string' || setting === 'MILLRACE_DATABASE_CA') continue
-    const hasQuotes = /_(KEYS?|SECRET)$/.test(setting) && /^(["']).*\1$/.test(value)
-    if (hasQuotes || /\s#|#\s/.test(value))
+    const mistake = typeof value === 'string' && /_(KEYS?|SECRET)$/.test(setting) && loaderMistakeInKey(value)
+    if (mistake)
       log.warn(
         { setting },
-        `${setting} has ${hasQuotes ? 'quotes' : 'a comment'} in its value, so your other processes may have another value. See "One file for several tools" in docs/reference/settings.md`,
+        `${setting} ${mistake}. Your other processes may have another value. Before you change it, see "One file for several tools" in docs/reference/settings.md`,
       )
   }
 }

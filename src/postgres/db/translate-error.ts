@@ -59,7 +59,11 @@ const byState: Record<string, { code: ErrorCode; message?: string }> = {
   '54001': { code: 'JSON_TOO_DEEP', message: 'a value is nested too deep for Postgres' },
 
   // the operator has to change something
-  '28': { code: 'PERMISSION_DENIED', message: 'the database refused the login: check DATABASE_URL' },
+  '28': {
+    code: 'PERMISSION_DENIED',
+    message:
+      'the database refused the login: check DATABASE_URL. Write a $ in its password as %24, because loaders of .env files take it for a variable',
+  },
   '3D': { code: 'INVALID_SETTING', message: 'the database does not exist: check DATABASE_URL' },
   '57P04': { code: 'INVALID_SETTING', message: 'the database was dropped' },
   '42501': {

@@ -47,18 +47,20 @@ interface EnvFile {
 export function withEnvFiles(real: Variables, folder: string, warn: (line: string) => void): FoundSettings {
   const files = envFiles.map((name) => readEnvFile(folder, name, warn))
   const all: Variables = Object.assign({}, ...files.map(({ values }) => values).toReversed(), real)
-  const inFiles = files.map(({ values }) => databaseIn(values, all)).find(Boolean)
-  const isOverridden = inFiles !== undefined && (databaseIn(real, all) ?? inFiles) !== inFiles
+  const databaseIn = ({ DATABASE_URL: address }: Variables): string | undefined =>
+    address && expand(address, all, real, [])
+  const inFiles = files.map(({ values }) => databaseIn(values)).find(Boolean)
+  const isOverridden = inFiles !== undefined && (databaseIn(real) ?? inFiles) !== inFiles
   const unreadable: Variables = Object.assign({}, ...files.map((file) => file.unreadable).toReversed())
   const found: FoundSettings = { env: { ...real }, sources: {}, unreadable }
   for (const { name: file, values } of files) {
     // otherwise, `migrate` could use the direct address of another database
-    const chosen = databaseIn(found.env, all)
-    const isForOther = chosen !== undefined && chosen !== databaseIn(values, all)
+    const chosen = databaseIn(found.env)
+    const isForOther = chosen !== undefined && chosen !== databaseIn(values)
     const leftOut = isOverridden ? settingsOfDatabase : isForOther ? addressSettings : []
     for (const [name, value] of Object.entries(values)) {
       if (!ownName.test(name) || found.env[name] !== undefined || leftOut.includes(name)) continue
-      found.env[name] = file === '.dev.vars' ? value : expand(value, all, [name])
+      found.env[name] = file === '.dev.vars' ? value : expand(value, all, real, [name])
       found.sources[name] = file
     }
   }
@@ -70,11 +72,6 @@ export function withoutFromFiles<Found extends FoundSettings>(found: Found, name
   const kept = (all: Variables): Variables =>
     Object.fromEntries(Object.entries(all).filter(([name]) => !(names.includes(name) && found.sources[name])))
   return { ...found, env: kept(found.env), sources: kept(found.sources) }
-}
-
-function databaseIn(values: Variables, all: Variables): string | undefined {
-  const address = values.DATABASE_URL
-  return address && expand(address, all, [])
 }
 
 function readEnvFile(folder: string, name: string, warn: (line: string) => void): EnvFile {
@@ -89,7 +86,7 @@ function readEnvFile(folder: string, name: string, warn: (line: string) => void)
   }
   const text = decodeText(bytes)
   const values = parse(text)
-  const mixed = `${name} mixes UTF-8 and UTF-16, so settings may be missing: save it as UTF-8`
+  const mixed = `${name} mixes UTF-8 and UTF-16, or is UTF-16 without a byte-order mark, so settings may be missing: save it as UTF-8`
   const unreadable: Variables = {}
   // without zero bytes and byte-order marks, a name looks the same in both encodings
   const ascii = bytes
@@ -101,10 +98,12 @@ function readEnvFile(folder: string, name: string, warn: (line: string) => void)
     unreadable[setting] = `${name}: write ${setting} as ${setting}=value`
   for (const cause of new Set([text.includes('\0') && mixed, ...Object.values(unreadable)]))
     if (cause) warn(cause)
-  // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
-  for (const setting of [...addressSettings, 'MILLRACE_EGRESS_PROXY']) {
-    const value = values[setting]
-    if (value && /^\S*@/.test(text.split(`${value}#`)[1] ?? '')) values[setting] = `${value}#@`
+  for (const [setting, value] of Object.entries(values)) {
+    const rest = value && ownName.test(setting) && /^\S+/.exec(text.split(`${value}#`)[1] ?? '')?.[0]
+    if (!rest) continue
+    // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
+    if (value.includes('://') && rest.includes('@')) values[setting] = `${value}#@`
+    else warn(`${name}: ${setting} ends at its #, which starts a comment outside of quotes`)
   }
   return { name, values, unreadable }
 }
@@ -115,13 +114,17 @@ function missingIn(text: string, values: Variables): string[] {
   return Array.from(starts, ([, name = '']) => name).filter((name) => ownName.test(name) && !(name in values))
 }
 
-/** Replaces `$NAME`, `${NAME}` and `${NAME:-default}`. An unknown name stays, since it may be part of a password. */
-function expand(value: string, all: Variables, within: readonly string[]): string {
+/**
+ * Replaces `$NAME`, `${NAME}` and `${NAME:-default}`. An unknown name stays, since it may be part of a password, and a value
+ * of the real environment is taken as it is.
+ */
+function expand(value: string, all: Variables, real: Variables, within: readonly string[]): string {
   const reference = /\\\$|\$\{(\w+)(?::-([^}]*))?\}|\$([A-Za-z]\w*)/g
   return value.replace(reference, (whole, braced?: string, otherwise?: string, bare?: string) => {
     const name = braced ?? bare
     if (name === undefined) return '$'
     const other = Object.hasOwn(all, name) && !within.includes(name) ? all[name] : undefined
-    return other ? expand(other, all, [...within, name]) : (otherwise ?? other ?? whole)
+    if (!other) return otherwise ?? other ?? whole
+    return other === real[name] ? other : expand(other, all, real, [...within, name])
   })
 }

@@ -1,5 +1,6 @@
 import pino from 'pino'
 import { withoutValues } from '../../base/errors/query-values.ts'
+import { assertLoaded } from '../../admin/settings/loader-mistakes.ts'
 import { unquoted } from '../../postgres/db/address/read-address.ts'
 import { describeError, loggable } from '../../base/errors/describe-error.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
@@ -27,6 +28,7 @@ export function createJsonLog(options: JsonLogOptions = {}): Log {
   const level =
     unquoted((options.level ?? process.env.MILLRACE_LOG_LEVEL ?? '').trim()).toLowerCase() || 'info'
   if (!levels.includes(level)) {
+    assertLoaded('MILLRACE_LOG_LEVEL', level)
     const details = { setting: 'MILLRACE_LOG_LEVEL' }
     throw new MillraceError('INVALID_SETTING', `MILLRACE_LOG_LEVEL must be one of: ${levels.join(', ')}`, {
       details,

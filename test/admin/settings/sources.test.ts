@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { text as textOf } from 'node:stream/consumers'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { forDevelopment, settingsIn, startingEmbedded } from '../../../src/cli/chosen-database.ts'
 import { findServer } from '../../../src/cli/connection.ts'
@@ -8,7 +7,6 @@ import type { Io } from '../../../src/cli/io.ts'
 import { readText } from '../../../src/cli/files/source.ts'
 import { withEnvFiles, type Variables } from '../../../src/runtime/node/env-files.ts'
 import { withLocalKeys } from '../../../src/runtime/node/local-keys.ts'
-import { asUtf8 } from '../../../src/runtime/node/text-file.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { run } from '../../cli/support/run.ts'
 import { createTestDatabase } from '../../support/database.ts'
@@ -36,7 +34,7 @@ describe.each(savedAs)('a file in %s', (_name, save) => {
     const io = inFolder({ data: save('"é😀"') })
     expect(await readText(io, join(io.cwd, 'data'))).toBe('"é😀"')
     const bytes = Array.from(save('"é😀"'), (byte) => Buffer.of(byte))
-    expect(await textOf(asUtf8(Readable.from(bytes)))).toBe('"é😀"')
+    expect(await readText({ ...io, stdin: Readable.from(bytes) as never }, '-')).toBe('"é😀"')
   })
 })
 
@@ -68,6 +66,22 @@ describe('.env files', () => {
     expect(() => settingsIn(inFolder(files))).toThrow('.env: DATABASE_URL refers to a variable')
   })
 
+  it('keep a $ in a password, and run no command', () => {
+    const files = { '.env': 'MILLRACE_A=pa$word$$\nMILLRACE_B=$(echo a)`echo b`\nMILLRACE_C=<${PW}>' }
+    expect(inFolder(files, { PW: "$HOME$$\\$'", HOME: '/h' }).env).toMatchObject({
+      MILLRACE_A: 'pa$word$$',
+      MILLRACE_B: '$(echo a)`echo b`',
+      MILLRACE_C: "<$HOME$$\\$'>",
+    })
+  })
+
+  it('warn if a # cuts a key', () => {
+    const { said } = inFolder({
+      '.env': `MILLRACE_KEY=${key}#hush\nMILLRACE_A="a#b"\nMILLRACE_B=b # c\nC=c#d`,
+    })
+    expect(said).toEqual(['.env: MILLRACE_KEY ends at its #, which starts a comment outside of quotes'])
+  })
+
   it('do not cut a password at #', () => {
     const io = inFolder({ '.env': 'DATABASE_URL=postgres://app:4711#x@a.test/shop' })
     expect(() => settingsIn(io)).toThrow('# is %23')
@@ -86,12 +100,60 @@ describe('.env files', () => {
   })
 })
 
+describe("a setting that another tool's loader has read", () => {
+  const address = 'postgres://app:hush@db.test/shop'
+  it.each([
+    ['DATABASE_URL has a comment', { DATABASE_URL: `${address} # live` }],
+    ['DATABASE_URL has a comment', { DATABASE_URL: `"${address}" # live` }],
+    ['MILLRACE_LISTEN has a comment', { MILLRACE_LISTEN: "'0' # a pooler" }],
+    ['MILLRACE_MCP_TENANT_STREAMS has a comment', { MILLRACE_MCP_TENANT_STREAMS: 'orders # not hush' }],
+    ['MILLRACE_DOORBELL_SECRET has a comment', { MILLRACE_DOORBELL_SECRET: `${key}${key} # hush` }],
+    ['DATABASE_URL has a quote that is never closed', { DATABASE_URL: `"${address}` }],
+    ["its loader doesn't replace", { DATABASE_URL: '$POSTGRES_URL' }],
+    ["its loader doesn't replace", { DATABASE_URL: 'postgres://app:hush@$HOST/shop' }],
+    ["its loader doesn't replace", { MILLRACE_PUBLIC_URL: 'https://${HOST:-a.test}' }],
+    ["its loader doesn't replace", { MILLRACE_ROOT_KEY: '${KEY}' }],
+    ['a # without quotes may have cut it', { DATABASE_URL: 'postgres://app:hush' }],
+    ['a $ may have been taken for a variable', { MILLRACE_ENCRYPTION_KEY: 'hush' }],
+    ['DATABASE_URL has a byte-order mark', { '\ufeffDATABASE_URL': address }],
+    ['carriage return', { DATABASE_URL: `${address}\rPORT=1` }],
+    ['runs into the next line', { DATABASE_URL: `${address}MILLRACE_ROOT_KEY=hush` }],
+  ])('names the cause, and no secret: %s (%#)', (cause, env) => {
+    expect(() => readSettings(env)).toThrow(cause)
+    expect(() => readSettings(env)).not.toThrow('hush')
+  })
+
+  it.each([
+    { DATABASE_URL: `"${address}"\r` },
+    { DATABASE_URL: `export DATABASE_URL=${address}` },
+    { DATABASE_URL: 'postgres://app:$A@$B@db.test/shop' },
+    { DATABASE_URL: "host=db.test password='a #b'" },
+    { MILLRACE_DATA_DIR: '/data/shop #2' },
+    { MILLRACE_ALLOWED_ORIGINS: 'https://a.test\r\nhttps://b.test' },
+    { '\ufeffDATABASE_URL': address, DATABASE_URL: address },
+  ])('is accepted: %j', (env) => expect(() => readSettings(env)).not.toThrow())
+
+  it.each([
+    ['MILLRACE_KEY has quotes', { MILLRACE_KEY: '"hush"' }],
+    ['MILLRACE_KEY has a comment', { MILLRACE_KEY: 'hush # live' }],
+    ['MILLRACE_URL has a comment', { MILLRACE_URL: '"http://127.0.0.1:1" # live' }],
+  ])('makes a command say that %s', async (cause, given) => {
+    const fetch = async (): Promise<Response> =>
+      Response.json({ code: 'UNAUTHORIZED', detail: '', status: 401 }, { status: 401 })
+    const env = { MILLRACE_URL: 'http://127.0.0.1:1', ...given }
+    const { err } = await run(['webhooks', 'list'], { env, fetch })
+    expect(err).toContain(cause)
+    expect(err).not.toContain('hush')
+  })
+})
+
 describe('millrace migrate', () => {
   it.each([
     ['write DATABASE_URL as', `set DATABASE_URL=${eu}`],
     ['write DATABASE_URL as', `$env:DATABASE_URL = "${eu}"`],
     ['mixes UTF-8', Buffer.concat([Buffer.from('A=1\n'), Buffer.from(`DATABASE_URL=${eu}`, 'utf16le')])],
     ['mixes UTF-8', Buffer.concat([Buffer.from('A=1\n', 'utf16le'), Buffer.from(`DATABASE_URL=${eu}`)])],
+    ['without a byte-order mark', Buffer.from(`DATABASE_URL=${eu}`, 'utf16le')],
     ['curly quotes', `DATABASE_URL=“${eu}”`],
   ])('fails if the only address is unreadable: %s (%#)', async (cause, text) => {
     const io = inFolder({ '.env': text })

@@ -9,6 +9,10 @@ export function refuseSetting(setting: string, problem: string): never {
   throw new MillraceError('INVALID_SETTING', `${setting} ${problem}`, { details: { setting } })
 }
 
+/** For a value that is too short. Only its file could show that a loader has cut it. */
+export const mayBeCut: string =
+  'If it comes from a .env file, a # without quotes may have cut it, or a $ may have been taken for a variable'
+
 /** A text without the quotes around it, which Docker and dashboards keep from a line of a `.env` file. */
 export function unquoted(text: string): string {
   return text.replace(/^(["'`])(.*)\1$/s, '$2').trim()
@@ -70,7 +74,7 @@ function parse(text: string, refuse: Refuse): URL {
     refuse(
       host.includes(',')
         ? severalHosts
-        : 'has no valid host and port: write user:password@host:5432, and an IPv6 address in [brackets]',
+        : `has no valid host and port: write user:password@host:5432, and an IPv6 address in [brackets]${text.includes('@') ? '' : `. ${mayBeCut}`}`,
     )
   try {
     decodeURIComponent(authority)
