@@ -8,7 +8,8 @@ const signs: [RegExp, string][] = [
     'runs into the next line of its file: end each line with LF or CRLF, not with a carriage return alone',
   ],
   [
-    /^[^']*\s#|^'[^']*'\s*#|^"[^"]*"#/,
+    // in `host=… password=…`, and before the host of a URL, a # can belong to the password
+    /^(?!(?:psql )?["']?[a-z_]+ ?=|[^#]*#.*@[^\s@]*[:/]).*(?:\s#|#\s)|^(["'])[^"']*\1#/,
     'has a comment in its value, which systemd and Docker keep: put the comment on a line of its own',
   ],
   [/^["'][^"']*$/, 'has a quote that is never closed'],

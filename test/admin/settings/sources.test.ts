@@ -105,6 +105,7 @@ describe("a setting that another tool's loader has read", () => {
   it.each([
     ['DATABASE_URL has a comment', { DATABASE_URL: `${address} # live` }],
     ['DATABASE_URL has a comment', { DATABASE_URL: `"${address}" # live` }],
+    ['DATABASE_URL has a comment', { DATABASE_URL: `${address}# systemd has removed the quotes` }],
     ['MILLRACE_LISTEN has a comment', { MILLRACE_LISTEN: "'0' # a pooler" }],
     ['MILLRACE_MCP_TENANT_STREAMS has a comment', { MILLRACE_MCP_TENANT_STREAMS: 'orders # not hush' }],
     ['MILLRACE_DOORBELL_SECRET has a comment', { MILLRACE_DOORBELL_SECRET: `${key}${key} # hush` }],
