@@ -57,7 +57,7 @@ export async function* readEntries({ chunks }: Source, fromLine = 1): AsyncGener
     const [place, written] = [{ line, skip: skip++ }, text.slice(start, end)]
     if (written.includes('\n')) [line, skip] = [line + written.split('\n').length - 1, 0]
     if (place.line < fromLine) return
-    const endsLine = /^\r?(?:\n|$)/.test(text.slice(end, end + 3))
+    const endsLine = /^\r?\n/.test(text.slice(end, end + 2))
     const next = endsLine ? { line: line + 1, skip: 0 } : { line: place.line, skip: place.skip + 1 }
     const decoded = decodeUtf8([Buffer.from(written, 'latin1')], placeName(place))
     yield { line: place.line, skip: place.skip, end: position + end, next, text: decoded }

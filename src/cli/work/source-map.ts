@@ -41,6 +41,7 @@ function parseMap(path: string): SourceMap {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     const problem = code === 'ENOENT' ? "doesn't exist" : "can't be read as a source map"
-    throw new MillraceError('INVALID_INPUT', `${path} ${problem}`, { cause })
+    const reason = cause instanceof SyntaxError ? ': it is not valid JSON' : ''
+    throw new MillraceError('INVALID_INPUT', `${path} ${problem}${reason}`, { cause })
   }
 }

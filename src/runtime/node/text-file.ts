@@ -13,9 +13,9 @@ export function decodeText(bytes: Uint8Array): string {
   return new TextDecoder(encodingOf(bytes)).decode(bytes).replace(/\r\n?/g, '\n')
 }
 
-/** @throws BAD_REQUEST if it has a zero byte, as archives, workbooks and other encodings do */
+/** @throws BAD_REQUEST if it has zero bytes among others, as archives, workbooks and other encodings do */
 export function assertText(text: string, name: string, advice = ''): void {
-  if (!text.includes('\0')) return
+  if (!text.includes('\0') || text.replaceAll('\0', '') === '') return
   const problem = 'is not text, or is UTF-16 without a byte-order mark: save it as UTF-8'
   throw new MillraceError('BAD_REQUEST', `${name} ${problem}${advice}`)
 }

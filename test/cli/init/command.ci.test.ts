@@ -105,6 +105,14 @@ describe('millrace init', () => {
     expect(text).toMatch(/^NAME=Zoë\n\nMILLRACE_ROOT_KEY=/)
     expect(readFileSync(join(cwd, '.env'))).toEqual(save(text))
   })
+
+  it('adds no keys to a file that it cannot decode', async () => {
+    const bytes = Buffer.from('MILLRACE_ENCRYPTION_KEY=earlier\n', 'utf16le')
+    const cwd = folderWith({ ...plain, '.env': bytes })
+    const { err } = await run(['init', '--yes'], { cwd })
+    expect(err).toContain('.env is not text, or is UTF-16 without a byte-order mark')
+    expect(readFileSync(join(cwd, '.env'))).toEqual(bytes)
+  })
 })
 
 describe('the manual', () => {
