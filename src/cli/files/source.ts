@@ -22,13 +22,13 @@ export const maxValueBytes = 4 * 1024 * 1024
 export async function openSource(io: Io, file: string): Promise<Source> {
   const name = file === '-' ? 'stdin' : file
   const opened = file === '-' ? { chunks: io.stdin, totalBytes: null } : await openFile(file)
-  // the first 16 bytes of a workbook or an archive have a zero
-  const [start, { chunks, totalBytes }] = await peek(opened, ({ length }) => length >= 16)
+  const [start, { chunks, totalBytes }] = await peek(opened, ({ length }) => length >= 2)
   const encoding = encodingOf(start)
   async function* asUtf8(): Source['chunks'] {
     const decoder = new TextDecoder(encoding, { fatal: true })
     try {
       for await (const chunk of chunks) {
+        // the first 16 bytes of a workbook or an archive have a zero
         assertText(decodeText(start.subarray(0, 16)), name, fromWorkbook)
         yield encoding === 'utf-8' ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }))
       }
