@@ -70,6 +70,30 @@ export const goals: readonly Goal[] = [
   one('P1', 'publish one event outside a transaction, 16 clients', 'publish-one', ['bare'], 2),
   one('P1', 'as above, append', 'publish-one', ['emmett'], 1),
   one('P2', 'publish 1,000 at once', 'publish-many', ['bare'], 0.8),
+  ...[
+    figure('P157', '`publish_event` with 100 KB', 'sql-100kb', 'cpu', 2),
+    figure('P157', 'the same, with 1 MB', 'sql-1mb', 'cpu', 2),
+    figure('P157', '`publish_event` for each row of a query', 'sql-rows', 'cpu', 6),
+    figure('P157', '`tail --json` of 50,000 events', 'read-tail', 'cpu', 1.5),
+  ].map((goal) => ({ ...goal, against: ['bare'] })),
+  ...[
+    figure('P157', "a page of a busy endpoint's deliveries", 'read-deliveries', 'cpu', 1.5),
+    figure('P157', 'the same, in the portal', 'read-portal', 'cpu', 1.5),
+  ].map((goal) => ({ ...goal, against: ['quiet'] })),
+  {
+    ...figure('P157', 'catching up on 50,000 events by server-sent events', 'read-sse', 'cpu', 1.5),
+    against: ['pages'],
+  },
+  {
+    ...figure(
+      'P157',
+      'the overview of 1,000 customers, if `--before` is be8808f6',
+      'read-overview',
+      'cpu',
+      0.5,
+    ),
+    against: [earlierBuild],
+  },
   one('P4', 'deliver to a local receiver, 1 webhook', 'deliver-1', ['bare'], 0.8),
   one('P4', 'as above, if `--before` is cd497e7b', 'deliver-1', [earlierBuild], 0.95),
   one('P4', 'deliver to a local receiver, 50 webhooks', 'deliver-50', ['bare'], 0.8),

@@ -24,10 +24,12 @@ import { memory } from './memory.ts'
 import { oldSnapshot } from './old-snapshot.ts'
 import { publish } from './publish.ts'
 import { queues } from './queues.ts'
+import { reading } from './reading.ts'
 import { receipts } from './receipts.ts'
 import { retention } from './retention.ts'
 import { schemas } from './schemas.ts'
 import { serverless } from './serverless.ts'
+import { sqlPublish } from './sql-publish.ts'
 import { farSteps, steps } from './steps.ts'
 import { workerCosts } from './worker-costs.ts'
 import { workerProcesses } from './worker-processes.ts'
@@ -44,6 +46,8 @@ export const parts: readonly Part[] = [
   firstStart,
   publish,
   schemas,
+  sqlPublish,
+  reading,
   tables,
   retention,
   consumersPart,
