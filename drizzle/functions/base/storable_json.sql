@@ -4,6 +4,7 @@
 CREATE OR REPLACE FUNCTION "millrace"."storable_json"(p_data text, p_type regtype) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  v_trimmed bytea;
   v_text text COLLATE "C";
 BEGIN
   IF p_type <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
@@ -11,7 +12,9 @@ BEGIN
   ELSIF p_data IS NULL THEN
     RAISE EXCEPTION 'data must not be NULL: for no data, pass ''null'' or ''{}''' USING ERRCODE = '22023';
   END IF;
-  v_text := btrim(p_data, E' \t\r\n');
+  -- As bytes, because btrim first lists all characters of a text, which takes almost as long as storing them.
+  v_trimmed := btrim(convert_to(p_data, 'SQL_ASCII'), E' \t\r\n'::bytea);
+  v_text := CASE WHEN octet_length(v_trimmed) = octet_length(p_data) THEN p_data ELSE convert_from(v_trimmed, 'SQL_ASCII') END;
   IF octet_length(v_text) > 4194304 THEN
     RAISE EXCEPTION 'data is larger than 4 MiB' USING ERRCODE = '22023';
   END IF;

@@ -87,22 +87,29 @@ it('S2: nor can it hold publishers up', async () => {
 
 it.each([
   ['that it holds the lock already', (key: number) => `,${key},`],
+  ['a lock that it lacks', (key: number) => `,${key}=1,`],
   ['a lock above all offsets', (key: number) => `,${key}=999999999999,`],
   ['a lock that would read as one above them', (key: number) => `,${key}=-2147483000,`],
 ])('S1: a publisher that pretends %s hides nothing from readers', async (_what, pretence) => {
-  const first = await publish('hidden')
-  const publisher = new pg.Client(database.url)
-  await publisher.connect()
-  await publisher.query('begin')
-  await publisher.query("select set_config('millrace.held', $1, true)", [pretence(await lockKeyOf('hidden'))])
-  const { rows } = await publisher.query<{ o_offsets: string[] }>(
-    `select o_offsets from "millrace"."append"('hidden', '{a}', '{null}', '{2}', '{null}', null, null)`,
-  )
-  const later = await publish('hidden')
-  const before = await readEvents(db, 'hidden', { after: first })
-  expect(before).toMatchObject({ events: [], held: true })
-  await publisher.query('commit')
-  await publisher.end()
-  const { events } = await readEvents(db, 'hidden', { after: before.next })
-  expect(events.map(({ offset }) => offset)).toEqual([Number(rows[0]!.o_offsets[0]), later])
+  for (const call of [
+    `("millrace"."append"('hidden', '{a}', '{null}', '{2}', '{null}', null, null)).o_offsets[1]`,
+    `"millrace"."publish_event"('hidden', 'a', '2')`,
+  ]) {
+    const first = await publish('hidden')
+    const publisher = new pg.Client(database.url)
+    await publisher.connect()
+    await publisher.query(`select "millrace"."continue_offsets"(false)`)
+    await publisher.query('begin')
+    await publisher.query("select set_config('millrace.held', $1, true)", [
+      pretence(await lockKeyOf('hidden')),
+    ])
+    const { rows } = await publisher.query<{ offset: string }>(`select ${call} as offset`)
+    const later = await publish('hidden')
+    const before = await readEvents(db, 'hidden', { after: first })
+    expect(before).toMatchObject({ events: [], held: true })
+    await publisher.query('commit')
+    await publisher.end()
+    const { events } = await readEvents(db, 'hidden', { after: before.next })
+    expect(events.map(({ offset }) => offset)).toEqual([Number(rows[0]!.offset), later])
+  }
 })

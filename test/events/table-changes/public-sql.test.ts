@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { grantStatements, publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { useSql } from './support.ts'
@@ -43,6 +44,58 @@ describe('publish_event', () => {
     await expect(run(`select millrace.publish_event('deep', 'a', $1)`, [nested(513)])).rejects.toThrow(
       'deeper than 512',
     )
+  })
+
+  it('finds the exact depth of any document, on both sides of its shortcut for flat ones', async () => {
+    const text = fc.string({ unit: fc.constantFrom(...'[]{}"\\\nü') })
+    const level = fc.tuple(text, fc.boolean())
+    const documents = fc.sample(fc.array(level, { minLength: 28, maxLength: 38 }), 200).map((levels) => {
+      const value = levels.reduce<unknown>(
+        (inner, [name, isList]) => (isList ? [name, inner] : { [name]: inner }),
+        1,
+      )
+      return {
+        json: JSON.stringify([value, ...Array<object>(40).fill({})], null, 1),
+        depth: levels.length + 1,
+      }
+    })
+    const wrong = await run(
+      `select d.*, levels from json_to_recordset($1) as d (json text, depth integer), generate_series(30, 36) levels
+        where millrace.is_deeper_than(d.json, levels) <> (d.depth > levels)`,
+      [JSON.stringify(documents)],
+    )
+    expect(wrong).toEqual([])
+  })
+
+  it('calls `append` once for each stream of a query, and stores and wakes for all rows alike (S1)', async () => {
+    const [client, listener] = [await connect(), await connect()]
+    const wakes: unknown[] = []
+    listener.on('notification', ({ payload }) => wakes.push(payload))
+    await listener.query('listen "millrace.wake"')
+    await client.query(`begin; set local track_functions = 'pl'`)
+    const { rows } = await client.query(
+      `select millrace.publish_event('rows-' || n % 2, 'a', ' "ü" ', 'k', 'acme')::int as offset from generate_series(1, 6) n`,
+    )
+    const counted = await client.query(
+      `select pg_stat_get_xact_function_calls('millrace.append'::regproc)::int as calls`,
+    )
+    expect(counted.rows).toEqual([{ calls: 2 }])
+    await client.query(`select millrace.publish_event('rows-0', 'a', '1', headers => '{"a":"b"}')`)
+    await client.query(
+      `select millrace.publish_event('rows-0', 'a', '2', idempotency_key => 'i') from generate_series(1, 2)`,
+    )
+    await client.query('commit')
+    const stored = await run(
+      `select "offset"::int, name, type, key, tenant, data::text, headers, origin
+        from millrace.events join millrace.streams on id = stream_id where name like 'rows-_' order by 1`,
+    )
+    const same = { type: 'a', key: 'k', tenant: 'acme', data: '"ü"', headers: null, origin: null }
+    expect(stored).toMatchObject([
+      ...rows.map(({ offset }, at) => ({ ...same, offset, name: `rows-${(at + 1) % 2}` })),
+      { headers: { a: 'b' } },
+      { data: '2' },
+    ])
+    await expect.poll(() => wakes).toHaveLength(2)
   })
 })
 
@@ -149,6 +202,7 @@ describe('the public functions', () => {
     [`publish_event('s', 'a', 'words')`, 'invalid input syntax for type json'],
     [`publish_event('s', 'a', '1', key => repeat('k', 513))`, 'key must be'],
     [`publish_event('s', 'a', '1', tenant => '')`, 'tenant must be'],
+    [`publish_event('s', 'a', '1', tenant => '..')`, 'tenant must be'],
     [`publish_event('s', 'a', '1', headers => '[]')`, 'object of strings'],
     [`publish_event('s', 'a', '1', headers => '{"a":1}')`, 'object of strings'],
     [`publish_event('s', 'a', '1', headers => jsonb_build_object('a', repeat('x', 8192)))`, '8 KiB'],
@@ -162,5 +216,9 @@ describe('the public functions', () => {
     [`send_message('q', '1', dedupe_mode => 'replace')`, 'need a dedupe_key'],
   ])('refuse %s', async (call, message) => {
     await expect(run(`select millrace.${call}`)).rejects.toThrow(message)
+    // later events of a transaction take a shortcut
+    const earlier = `select millrace.publish_event('s', 'a', '1'),
+      millrace.append('millrace.webhooks', '{a}', '{null}', '{1}', '{null}', null, null)`
+    await expect(run(`${earlier}; select millrace.${call}`)).rejects.toThrow(message)
   })
 })
