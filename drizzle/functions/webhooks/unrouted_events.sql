@@ -28,8 +28,8 @@ BEGIN
           ORDER BY e."offset" DESC LIMIT 500) e
       WHERE (SELECT count(*) FROM oldest) = p_limit
   )
-  SELECT jsonb_object_agg(e.key, e.last), (SELECT count(*) FROM oldest) = p_limit INTO o_last, o_capped FROM (
-    SELECT concat(e.id, ' ', e.tenant) AS key, max(e."offset") AS last
-      FROM (TABLE oldest UNION ALL TABLE newest UNION ALL SELECT s.id, NULL, s.head FROM streams s) e GROUP BY 1) e;
+  SELECT jsonb_object_agg(concat(e.id, ' ', e.tenant), e.last), (SELECT count(*) FROM oldest) = p_limit INTO o_last, o_capped FROM (
+    SELECT e.id, coalesce(e.tenant, '') AS tenant, max(e."offset") AS last
+      FROM (TABLE oldest UNION ALL TABLE newest UNION ALL SELECT s.id, NULL, s.head FROM streams s) e GROUP BY 1, 2) e;
 END
 $$;

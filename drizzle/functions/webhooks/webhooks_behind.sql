@@ -17,13 +17,24 @@ DECLARE
   v_asked CONSTANT integer := 10000;
   v_listed CONSTANT integer := least(p_scan, 5000);
   v_checks_all boolean := NOT EXISTS (SELECT w."offset" FROM "millrace"."webhooks" w OFFSET v_few - 1);
-  v_reads_all boolean := v_checks_all;
+  v_reads_all boolean := true;
+  v_events integer;
   v_last jsonb;
   v_ids text[];
 BEGIN
-  o_capped := false;
   IF NOT v_checks_all THEN
-    SELECT u.o_last, u.o_capped INTO v_last, o_capped FROM "millrace"."unrouted_events"(coalesce(p_before, 'infinity'), v_most) u;
+    -- With more of these events than webhooks, checking each webhook is cheaper. The statistics may know too few of those.
+    SELECT least(v_most, greatest(v_few, c.reltuples)) INTO v_events FROM pg_class c WHERE c.oid = '"millrace"."webhooks"'::regclass::oid;
+    SELECT u.o_last, u.o_capped INTO v_last, o_capped FROM "millrace"."unrouted_events"(coalesce(p_before, 'infinity'), v_events) u;
+    IF o_capped AND v_events < v_most THEN
+      v_checks_all := NOT EXISTS (SELECT w."offset" FROM "millrace"."webhooks" w OFFSET v_most);
+      SELECT u.o_last, u.o_capped INTO v_last, o_capped FROM "millrace"."unrouted_events"(coalesce(p_before, 'infinity'), v_most) u
+        WHERE NOT v_checks_all;
+    END IF;
+  END IF;
+  IF v_checks_all THEN
+    o_capped := false;
+  ELSE
     WITH RECURSIVE lines (format) AS (
       (SELECT b.format FROM "millrace"."backlog" b ORDER BY b.format LIMIT 1)
       UNION ALL

@@ -27,7 +27,7 @@ export async function readDiskUse(db: Db): Promise<DiskUse> {
         from ${db.tables.events} e tablesample pg_catalog.system (100::float8 * ${share}) repeatable (0)
         cross join lateral (
           select ${overheadBytes}::integer + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0)
-            + octet_length(concat(e.type, e.key, e.tenant)) as bytes) b
+            + octet_length(e.type) + coalesce(octet_length(e.key), 0) + coalesce(octet_length(e.tenant), 0) as bytes) b
         group by e.stream_id
       ), scale as materialized (
         select least(pg_total_relation_size(${events})::float8 / sum(x.bytes), ${maxSlack}::float8 / ${share}) as factor

@@ -28,15 +28,16 @@ interface Found extends Omit<Deliverers, 'workers' | 'refusal'> {
  * wrong; only the explanation does. One statement, and up to five more to explain a stall. They write nothing.
  *
  * @param scan how many of each kind to check: see drizzle/functions/webhooks/overdue_webhooks.sql
+ * @param mayBeLate false: the caller has just seen that no event has waited long, so only webhooks' retries are checked
  */
-export async function readStalls(db: Db, scan: number = usualScan): Promise<Stalls> {
+export async function readStalls(db: Db, scan: number = usualScan, mayBeLate = true): Promise<Stalls> {
   const { schedules, drainSlots } = db.tables
   const named = (kind: SQL, order = sql`k.since`): SQL =>
     sql`(select * from ${kind} k order by ${order}, k.name limit ${maxNamed}::integer)`
   const [row] = await runQuery<{ found: string }>(
     db,
     sql`with overdue as materialized (
-        select * from ${qualified(db, 'overdue_webhooks')}(${stalledBefore}, ${scan}::integer)
+        select * from ${qualified(db, mayBeLate ? 'overdue_webhooks' : 'overdue_retries')}(${stalledBefore}, ${scan}::integer)
       ), webhooks (name, since, stream_id, waiting) as materialized (
         select * from ${qualified(db, 'stalled_among')}((select o.o_ids from overdue o), ${stalledBefore})
       ), queues (name, since, has_target, has_event, needs_app) as materialized (

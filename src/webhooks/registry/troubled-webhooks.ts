@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { webhookProblems, type ProblemFilter, type TroubledWebhook } from '../../base/api/overview.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { textArray } from '../../postgres/db/array-literal.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
@@ -56,15 +57,14 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
       from ${sample(db, sql`'dead'`, sql`d."offset"`)} d group by d.id`,
   }
   const found = webhookProblems.map((name) => sql`select ${name}::text, f.* from (${problems[name]}) f`)
-  const lists = webhookProblems.map(
-    (name) => sql`array(
+  const lists = sql`select array(
       select ${troubledWebhook(sql`f.problem`, sql`f.since`)}
-      from found f cross join lateral ${webhook(db, sql`f.id`)} where f.problem = ${name}::text
-      order by row_number() over (partition by w.tenant order by f.place, f.id), f.place, f.id limit ${maxNamed}::integer)`,
-  )
+      from found f cross join lateral ${webhook(db, sql`f.id`)} where f.problem = p.name
+      order by row_number() over (partition by w.tenant order by f.place, f.id), f.place, f.id limit ${maxNamed}::integer) as list, p.place
+    from unnest(${textArray(webhookProblems)}) with ordinality as p (name, place)`
   return sql`(with failures as materialized (${failures(sql`${db.tables.attempts}`, maxAttempts)}),
       found as materialized (select * from (${sql.join(found, sql` union all `)}) f (problem, id, since, place))
-    select json_build_object('named', json_build_array(${sql.join(lists, sql`, `)}),
+    select json_build_object('named', (select json_agg(l.list order by l.place) from (${lists}) l),
       'count', (select count(*) from (select i.id from ${ids('failingIds')}
         union select f.id from found f where f.problem <> 'late' or f.since < ${lateBefore}) f),
       'capped', exists (select from found f group by f.problem having count(*) >= ${maxIds}::bigint)

@@ -7,6 +7,7 @@ import { deliveryBacklog } from '../../../src/webhooks/registry/log/delivery-bac
 import { addCustomers } from '../../postgres/db/support/customers.ts'
 import { createWorld } from '../../webhooks/delivery/support/world.ts'
 import { readsOf } from '../../support/reads-of.ts'
+import { spyOn } from '../../work/queues/spied-db.ts'
 import { addHeaps } from './support/heaps.ts'
 
 /** Events of an hour ago, for the webhooks that meet the condition. */
@@ -55,6 +56,20 @@ it.for([
   expect(backlog).toMatchObject({ behind: 1, capped: { behind: false } })
   expect(backlog.lagSeconds).toBeGreaterThanOrEqual(3_600)
   expect(await readStalls(db)).toMatchObject({ webhooks: 1, capped: false })
+  expect((await readOverview(db)).stalled).toMatchObject({ webhooks: 1, capped: false })
+})
+
+it('the overview searches once if nobody is late, reads no more events than there are webhooks, and finds a stalled retry', async () => {
+  const { db } = await worldWith(
+    1_100,
+    1,
+    `${deliver(`tenant = 'c1'`, 9_000)} update millrace.webhooks set due_at = now() - interval '1 hour' where tenant = 'c59'; analyze`,
+  )
+  expect((await readOverview(db)).stalled).toEqual(await readStalls(db))
+  const spied = spyOn(db)
+  expect((await readOverview(spied.db)).stalled.webhooks).toBe(1)
+  expect(spied.calls('overdue_webhooks')).toBe(0)
+  expect((await readsOf(db, deliveryBacklog)).entries).toBeLessThan(10_000)
 })
 
 it('with too many webhooks to check, bursts on streams that are quiet now hide no stall', async () => {

@@ -576,6 +576,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('find_work_for_drain', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
     await call('stalled_webhooks', 'infinity', 1)
     await call('overdue_webhooks', 'infinity', 1)
+    await call('overdue_retries', 'infinity', 1)
     await call('stalled_among', '{}', 'infinity')
     await call('webhooks_behind', null, 1)
     await call('unrouted_events', 'infinity', 1)
@@ -765,6 +766,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')
     await call('is_deeper_than', '[[]]', 1)
+    await call('is_deeper_than', '[]'.repeat(33), 32)
     await call('note_taken_refusal', 'none', 1)
     await call('unwatch_table', 'mine.t')
     for (const inner of [

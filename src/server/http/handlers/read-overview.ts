@@ -6,7 +6,7 @@ import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { readDiskUse } from '../../../admin/health/disk.ts'
 import { readFormatProblems } from '../../../admin/health/format-problems.ts'
 import { explainSnapshot, readOldestSnapshot } from '../../../admin/health/old-snapshot.ts'
-import { readStalls } from '../../../admin/health/stalls.ts'
+import { readStalls, usualScan } from '../../../admin/health/stalls.ts'
 import { readStuck } from '../../../admin/health/stuck.ts'
 import { readReaderProblems } from '../../../events/streams/reader-problems.ts'
 import { listFailingQueues } from '../../../work/queues/failing-queues.ts'
@@ -39,12 +39,15 @@ interface Counts extends Pick<Overview, 'schedules' | 'uses'> {
   plain: MessageCounts
 }
 
-/** What needs attention: eight statements at once, which take a limited time. */
+/** What needs attention: eight statements, which take a limited time. The one for stalls follows the counts. */
 export async function readOverview(db: Db): Promise<Overview> {
+  const counting = readCounts(db)
   const [counts, failingQueues, stalled, stuck, formats, readerProblems, disk, holder] = await Promise.all([
-    readCounts(db),
+    counting,
     listFailingQueues(db),
-    readStalls(db),
+    counting.then(({ backlog }) =>
+      readStalls(db, usualScan, backlog.capped.behind || backlog.lagSeconds > 60),
+    ),
     readStuck(db),
     readFormatProblems(db),
     readReaderProblems(db),
