@@ -7,6 +7,7 @@ import { retryDelivery } from '../../../src/webhooks/registry/redrive.ts'
 import { seekWebhook } from '../../../src/webhooks/registry/seek-webhook.ts'
 import { updateWebhook } from '../../../src/webhooks/registry/update-webhook.ts'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
+import { readsOf } from '../../support/reads-of.ts'
 import { createGate } from '../../support/receiver.ts'
 import { createWorld, type World } from './support/world.ts'
 
@@ -157,6 +158,23 @@ describe('the log of a webhook', () => {
     ])
     await updateWebhook(world.db, id, { filter: null }, { policy: {} })
     expect(await getDelivery(world.db, id, open)).toMatchObject({ state: 'skipped' })
+  })
+
+  it('only reads as far back as a page needs, also if the portal hides events', async () => {
+    const { id } = await world.webhook({ types: ['a'] })
+    const shown = await publish(...Array<string>(1_000).fill('a'))
+    const page = async (db = world.db) => {
+      const { deliveries, next } = await listDeliveries(db, id, { limit: 2 }, { isPortal: true })
+      expect([deliveries.map(({ offset }) => offset), next]).toEqual([[shown[999], shown[998]], shown[998]])
+    }
+    await world.sql('analyze')
+    await page()
+    expect((await readsOf(world.db, page)).entries).toBeLessThan(200)
+    // these leave exactly a page among the newest events, and then nothing
+    for (const hidden of [10, 900]) {
+      await publish(...Array<string>(hidden).fill('b'))
+      await page()
+    }
   })
 
   it('knows what has passed an event that hangs', async () => {

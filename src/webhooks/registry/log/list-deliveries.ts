@@ -35,8 +35,8 @@ export interface DeliveryListRange extends FateRange {
 
 /**
  * The states of a stream's events at one of its webhooks, newest first. With a filter, a page can be short or empty
- * and still have a `next`. Two statements; the second one is for failed deliveries and receipts. A `messageId` takes up to
- * two more.
+ * and still have a `next`. Two statements; the second one is for failed deliveries and receipts. One more if the newest
+ * events don't fill the page, and up to two more for a `messageId`.
  *
  * @throws NOT_FOUND, INVALID_INPUT
  */
@@ -52,17 +52,20 @@ export async function listDeliveries(
     throw invalidInput('state', `must be one of ${deliveryStates.join(', ')}`)
   if (types !== undefined) assertTypes(types)
   const isFound = search === undefined ? () => true : searchMatcher(search)
-  const { seen, more } =
-    messageId === undefined ? await readFates(db, id, range) : await findFate(db, id, messageId, range)
   const isOfType = typeMatcher(types)
-  const found = seen.filter(
-    (one) =>
-      isShown(one, reader) &&
-      (state === undefined || one.state === state) &&
-      (types === undefined || (one.type !== null && isOfType(one.type))) &&
-      (key === undefined || one.key === key) &&
-      isFound(one),
-  )
+  const isWanted = (one: SeenFate): boolean =>
+    isShown(one, reader) &&
+    (state === undefined || one.state === state) &&
+    (types === undefined || (one.type !== null && isOfType(one.type))) &&
+    (key === undefined || one.key === key) &&
+    isFound(one)
+  // A few pages' worth of events usually fill this one, also if the portal hides most. Those of one key are too rare for that.
+  const count = (key ?? search) === undefined ? 4 * (limit + 1) : undefined
+  let { seen, more } =
+    messageId === undefined ? await readFates(db, id, range, count) : await findFate(db, id, messageId, range)
+  if (seen.length === count && seen.filter(isWanted).length <= limit)
+    ({ seen, more } = await readFates(db, id, range))
+  const found = seen.filter(isWanted)
   const deliveries = found.slice(0, limit)
   const last = found.length > limit ? deliveries.at(-1) : more ? seen.at(-1) : undefined
   return { deliveries: await withTrouble(db, id, deliveries), next: last?.offset ?? null }
