@@ -1,7 +1,7 @@
 import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import type { ReadRange } from '../../events/streams/read-events.ts'
+import { maxPageEvents, type ReadRange } from '../../events/streams/read-events.ts'
 import type { AppOptions } from './context.ts'
 import { eventTexts } from './event-page.ts'
 import { followParts, type FollowParts } from './follow-parts.ts'
@@ -13,6 +13,8 @@ import type { RouteContext } from './route-context.ts'
 const retry = { minMs: 50, maxMs: 2_000 }
 /** A platform allows a request only so many subrequests. The client reconnects, and gets a new allowance. */
 const maxFailedPolls = 5
+/** A write costs more than an event, but stays in memory while the client is slow. The reader limits their size. */
+const eventsPerWrite = 100
 
 /**
  * A stream as server-sent events. Each message is one event: its `id` is the offset, and its `data` is the same as
@@ -28,22 +30,19 @@ export async function eventStream(
   const view = viewOf(c)
   const { show } = view.offsets
   const { after = 0, types, tenant } = range
-  const reader = parts.open(stream, { after, types, tenant })
+  const reader = parts.open(stream, { after, types, tenant, limit: maxPageEvents })
   // an invalid position should be an error with a status, not a broken stream
   let events = (await reader.first()).events
-  let texts = await eventTexts(options, view, events)
   return serverSentEvents(parts, c, (signal) => {
     const nextPage = reader.follow(signal)
     return {
       startId: String(show(after)),
       async next() {
-        if (events.length === 0) {
-          events = (await untilAnswered(parts, nextPage, signal))?.events ?? []
-          texts = (await untilAnswered(parts, () => eventTexts(options, view, events), signal)) ?? []
-        }
-        const [event, data] = [events.shift(), texts.shift()]
-        if (event === undefined || data === undefined || signal.aborted) return null
-        return sseMessage({ id: String(show(event.offset)), data })
+        if (events.length === 0) events = (await untilAnswered(parts, nextPage, signal))?.events ?? []
+        const sent = events.splice(0, eventsPerWrite)
+        const texts = await untilAnswered(parts, () => eventTexts(options, view, sent), signal)
+        if (!texts?.length || signal.aborted) return null
+        return texts.map((data, at) => sseMessage({ id: String(show(sent[at]!.offset)), data })).join('')
       },
     }
   })

@@ -31,13 +31,13 @@ export function pushRun(c: RouteContext, options: AppOptions, run: FollowedRun):
   const isWanted = c.req.header('accept')?.includes('text/event-stream') && isActive(run.first)
   if (attach === undefined || !isWanted) return undefined
 
-  async function* answers(signal: AbortSignal): AsyncGenerator<RunAnswer, void, undefined> {
+  async function* messages(signal: AbortSignal): AsyncGenerator<string, undefined, undefined> {
     if (signal.aborted) return
     const waker = attach!(`o${run.id}`)
     signal.addEventListener('abort', waker.close)
     let [silentMs, lookMs, shown] = [0, 0, '']
     for (let answer: RunAnswer | undefined = run.first; answer !== undefined;) {
-      yield answer
+      yield sseMessage({ data: JSON.stringify(answer) })
       if (!isActive(answer)) return
       const { output, ...state }: RunAnswer = answer
       const { parts, hasMore, pauseMs, next } = output!
@@ -62,13 +62,8 @@ export function pushRun(c: RouteContext, options: AppOptions, run: FollowedRun):
 
   try {
     return serverSentEvents(options, c, (signal) => {
-      const all = answers(signal)
-      return {
-        async next() {
-          const { done, value } = await all.next()
-          return done ? null : sseMessage({ data: JSON.stringify(value) })
-        },
-      }
+      const all = messages(signal)
+      return { next: async () => (await all.next()).value ?? null }
     })
   } catch (error) {
     if (isMillraceError(error) && error.code === 'TOO_MANY_REQUESTS') return undefined

@@ -10,7 +10,7 @@ const heartbeatMs = 15_000
 /** The `Cache-Control` of an event stream. */
 export const liveCacheControl = 'no-store, no-transform'
 
-/** The source of an event stream's messages: one at a time, null at the end. */
+/** The source of an event stream's messages: one or several at a time, null at the end. */
 export interface MessageSource {
   next(): Promise<string | null>
   /**
@@ -22,8 +22,8 @@ export interface MessageSource {
 
 /** One message. Data with several lines keeps them. */
 export function sseMessage({ id, event, data }: { id?: string; event?: string; data: string }): string {
-  const lines = data.split(/\r\n|\r|\n/).map((line) => `data: ${line}\n`)
-  return `${event === undefined ? '' : `event: ${event}\n`}${id === undefined ? '' : `id: ${id}\n`}${lines.join('')}\n`
+  const lines = `data: ${data.replace(/\r\n|\r|\n/g, '\ndata: ')}\n`
+  return `${event === undefined ? '' : `event: ${event}\n`}${id === undefined ? '' : `id: ${id}\n`}${lines}\n`
 }
 
 /**

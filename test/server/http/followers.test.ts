@@ -74,6 +74,49 @@ describe('many who follow a stream', () => {
   })
 })
 
+describe('a reader that catches up by server-sent events', () => {
+  async function catchUp(stream: string, count: number, dataText: string) {
+    const { offsets } = await publishEvents(
+      open.db,
+      stream,
+      Array.from({ length: count }, () => ({ type: 'a', dataText })),
+    )
+    const { db, calls } = spyOn(open.db)
+    const shutdown = new AbortController()
+    const app = createApp({ db, rootKey, ports, targetPolicy: {}, sealer, shutdown: shutdown.signal })
+    const response = await app.request(`/v1/streams/${stream}/events`, {
+      headers: { authorization: `Bearer ${rootKey}`, accept: 'text/event-stream' },
+    })
+    const reader = response.body!.getReader()
+    /** The offsets in the next write; undefined at the end. */
+    async function next(): Promise<number[] | undefined> {
+      const { done, value } = await reader.read()
+      return done
+        ? undefined
+        : [...new TextDecoder().decode(value).matchAll(/^id: (\d+)$/gm)].map(([, id]) => Number(id))
+    }
+    expect(await next()).toEqual([0])
+    return { offsets, next, calls, end: () => shutdown.abort() }
+  }
+
+  it('gets many small events with each statement and write, and no more once its stream is ended (S1)', async () => {
+    const { offsets, next, calls, end } = await catchUp('small', 900, '1')
+    expect([await next(), await next()]).toEqual([offsets.slice(0, 100), offsets.slice(100, 200)])
+    expect(calls('read_events')).toBe(1)
+    end()
+    // one write may have been waiting
+    await next()
+    expect(await next()).toBeUndefined()
+  })
+
+  it('gets large events one by one, and only as fast as it reads', async () => {
+    const { offsets, next, calls, end } = await catchUp('large', 10, JSON.stringify('x'.repeat(200_000)))
+    expect([await next(), await next()]).toEqual([[offsets[0]], [offsets[1]]])
+    expect(calls('read_events')).toBeLessThanOrEqual(3)
+    end()
+  })
+})
+
 describe('requests that wait', () => {
   it('are bounded for each key and in all, and leave their places when they end', async () => {
     const waitLimits = { perKey: 2, inAll: 3 }
