@@ -1,5 +1,8 @@
-/** Every integer with fewer digits is exact. Spelled out, because V8 then skips ahead in the text, which `\d{16}` prevents. */
-const longDigits = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d/
+/**
+ * Every integer with fewer digits is exact. Spelled out, because V8 then skips ahead in the text, which `\d{16}` prevents.
+ * Digits after a letter or a quote are in a string, such as the `webhookId` of each event.
+ */
+const longDigits = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d(?<![\w"]\d{16})/
 /** What begins or ends a string, what can't end one, and numbers. */
 const tokens = /"|\\.|-?\d[\d.e+-]*/gi
 

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { parseData } from '../../../src/base/json/parse-data.ts'
 
 const id = '1234567890123456789'
@@ -26,4 +26,13 @@ it('returns whatever JavaScript has written, also beside a long id', () => {
     expect(parseData(`[${text},${id}]`)).toEqual([JSON.parse(text), id])
   })
   fc.assert(property)
+})
+
+it('does not search a text again for the digits of ids in strings', () => {
+  const text = `["evt_${id}_${id}", "${id}"]`
+  const replace = vi.spyOn(String.prototype, 'replace')
+  parseData(text)
+  const searches = replace.mock.calls.length
+  replace.mockRestore()
+  expect(searches).toBe(0)
 })
