@@ -1,7 +1,11 @@
 import type { Command } from 'commander'
-import type { StreamClient } from '../client/streams.ts'
-import type { ReadEvent } from '../client/types.ts'
-import { connect } from './connection.ts'
+import { arraySlices, objectSlices } from '../base/json/slices.ts'
+import { errorOfAnswer } from '../client/answer-error.ts'
+import { getEvents } from '../client/events.ts'
+import { follow } from '../client/follow.ts'
+import { createSend, segment } from '../client/request.ts'
+import type { ReadEvent, ReadOptions } from '../client/types.ts'
+import { connect, findServer } from './connection.ts'
 import { explainError } from './explain-error.ts'
 import type { Cli, Io } from './io.ts'
 import { list, position, wholeNumber } from './options.ts'
@@ -17,6 +21,8 @@ interface TailFlags {
   json?: boolean
 }
 
+type Stream = ReturnType<typeof openStream>
+
 const examples = `
 Examples:
   $ millrace tail orders                       new events only
@@ -28,7 +34,7 @@ On a terminal it follows the stream until Ctrl-C, even if the server restarts. T
 pipe, it prints the existing events and stops, unless you add --follow.`
 
 /** Large enough to read a long stream from its start quickly. */
-const pageSize = 500
+const pageSize = 1000
 
 /** `millrace tail <stream>` */
 export function addTail(program: Command, cli: Cli): void {
@@ -53,34 +59,46 @@ export function addTail(program: Command, cli: Cli): void {
 }
 
 async function tail(io: Io, name: string, flags: TailFlags): Promise<void> {
-  const follows = flags.follow ?? io.stdout.isTTY
-  const stream = connect(io).stream(name)
+  const source = (flags.follow ?? io.stdout.isTTY) ? following : present
+  const stream = openStream(io, name, flags)
   try {
-    await printEvents(io, flags, follows ? await following(io, stream, flags) : present(io, stream, flags))
+    await printEvents(io, flags, source(io, stream, flags))
   } catch (error) {
     // this command ends with Ctrl-C
     if (!io.signal.aborted) throw error
   }
 }
 
-async function printEvents(io: Io, flags: TailFlags, events: AsyncIterable<ReadEvent>): Promise<void> {
+async function printEvents(io: Io, flags: TailFlags, pages: AsyncIterable<string[]>): Promise<void> {
   const style = createStyle(io.stdout, io.env)
-  const print = flags.json === true ? eventJson : (event: ReadEvent) => eventLine(event, style)
+  const print = flags.json === true ? eventJson : (event: string) => eventLine(event, style)
   let left = flags.count ?? Number.POSITIVE_INFINITY
-  for await (const event of events) {
+  for await (const events of pages) {
     if (io.signal.aborted) return
-    io.stdout.write(`${print(event)}\n`)
+    const lines = events.slice(0, left).map((event) => `${print(event)}\n`)
+    io.stdout.write(lines.join(''))
     await io.stdout.drained()
-    left -= 1
+    left -= lines.length
     if (left === 0) return
   }
 }
 
-function filterOf({ types, tenant }: TailFlags): Pick<TailFlags, 'types' | 'tenant'> {
-  return { types, ...(tenant !== undefined && { tenant }) }
+/** Its pages have each event as JSON text, because parsing and writing it again would take most of the time. */
+function openStream(io: Io, name: string, { types, tenant }: TailFlags) {
+  const stream = connect(io).stream(name)
+  const { url, key } = findServer(io.env, io.sources)
+  const send = createSend({ url, key: key?.value ?? null, fetch: io.fetch })
+  const path = `/v1/streams/${segment('stream', name)}/events`
+  async function read(options: ReadOptions) {
+    const answer = await getEvents(send, path, { ...options, types, tenant, limit: pageSize })
+    const { events, next, horizon } = Object.fromEntries(objectSlices(answer.text, 'body'))
+    if (events === undefined) throw errorOfAnswer(answer)
+    return { events: arraySlices(events), next: Number(next), horizon: Number(horizon) }
+  }
+  return { ...stream, read }
 }
 
-async function following(io: Io, stream: StreamClient, flags: TailFlags): Promise<AsyncIterable<ReadEvent>> {
+async function* following(io: Io, stream: Stream, flags: TailFlags): AsyncGenerator<string[]> {
   const { from = 'now' } = flags
   const after = from === 'now' ? await stream.head({ signal: io.signal }) : startOf(from)
   const style = createStyle(io.stderr, io.env)
@@ -90,22 +108,17 @@ async function following(io: Io, stream: StreamClient, flags: TailFlags): Promis
       `Following ${stream.name} after offset ${after}${from === 'now' ? ' (--from start for all)' : ''}. Ctrl-C ends.`,
     )
   }
-  return stream.follow({
+  const events = follow(stream.read, {
     after,
-    ...filterOf(flags),
-    limit: pageSize,
     signal: io.signal,
     onInterrupted: (error) => say(`${explainError(error, io)}; trying again …`),
     onResumed: () => say('The server answers again.'),
   })
+  for await (const event of events) yield [event]
 }
 
-/** Yields the events that exist now, and then stops, even if the stream is busy. */
-async function* present(
-  io: Io,
-  stream: StreamClient,
-  flags: TailFlags,
-): AsyncGenerator<ReadEvent, void, undefined> {
+/** Yields the events that exist now, a page at a time, and then stops, even if the stream is busy. */
+async function* present(io: Io, stream: Stream, flags: TailFlags): AsyncGenerator<string[]> {
   const { from = 'start' } = flags
   const { signal } = io
   const end = await stream.head({ signal })
@@ -114,12 +127,9 @@ async function* present(
   let found = false
   let after = from === 'now' ? end : startOf(from)
   for (let more = true; more;) {
-    const page = await stream.read({ after, ...filterOf(flags), limit: pageSize, signal })
-    for (const event of page.events) {
-      if (exists && event.offset > end) return
-      found = true
-      yield event
-    }
+    const page = await stream.read({ after, signal })
+    found ||= page.events.length > 0
+    yield exists && page.next > end ? page.events.filter((text) => parsed(text).offset <= end) : page.events
     more = page.next !== after && (exists ? page.next < end : page.next !== page.horizon)
     after = page.next
   }
@@ -132,29 +142,26 @@ function startOf(from: 'start' | number): number {
   return from === 'start' ? 0 : from
 }
 
-function eventLine(event: ReadEvent, style: Style): string {
+const parsed = (text: string) => JSON.parse(text) as Omit<ReadEvent, 'publishedAt'> & { publishedAt: string }
+const dataOf = (text: string): string => objectSlices(text, 'event').get('data')!
+
+function eventLine(text: string, style: Style): string {
+  const event = parsed(text)
   const named = (['tenant', 'key'] as const).map((name) => {
     const value = event[name]
     return value === null ? '' : ` ${style.yellow(`${name}=${printable(value)}`)}`
   })
   const parts = [
     style.dim(String(event.offset).padStart(8)),
-    style.dim(timeOfDay(event.publishedAt)),
+    style.dim(timeOfDay(new Date(event.publishedAt))),
     `${style.cyan(printable(event.type))}${named.join('')}`,
-    printable(jsonLine(event.dataText)),
+    printable(jsonLine(dataOf(text))),
   ]
   return parts.join('  ')
 }
 
-function eventJson(event: ReadEvent): string {
-  const { offset, type, key, tenant, headers, publishedAt, webhookId, dataText } = event
-  const data = jsonLine(dataText)
+function eventJson(text: string): string {
+  const line = jsonLine(text)
   // with the original text, `publish` restores the line breaks
-  const rest = JSON.stringify({
-    headers,
-    publishedAt,
-    webhookId,
-    ...(data !== dataText && { dataText }),
-  }).slice(1)
-  return `${JSON.stringify({ offset, type, key, tenant }).slice(0, -1)},"data":${data},${rest}`
+  return line === text ? line : `${line.slice(0, -1)},"dataText":${JSON.stringify(dataOf(text))}}`
 }

@@ -52,20 +52,11 @@ export function eventText(event: NewEvent, at = ''): string {
   return `{${members.join(',')}}`
 }
 
-/** Reads a page of events from a path. */
-export async function getEvents<Events extends object>(
-  send: Send,
-  path: string,
-  options: ReadOptions,
-): Promise<EventPage<Events>> {
+/** Asks a path for a page of events. {@link toPage} parses the response. */
+export async function getEvents(send: Send, path: string, options: ReadOptions): Promise<Answer> {
   const { after, from, limit, types, tenant, waitSeconds, signal } = options
-  const answer = await send({
-    path,
-    query: { after, from, limit, type: typeList(types), tenant, wait: waitSeconds },
-    signal,
-    waitMs: (waitSeconds ?? 0) * 1000,
-  })
-  return toPage(answer)
+  const query = { after, from, limit, type: typeList(types), tenant, wait: waitSeconds }
+  return send({ path, query, signal, waitMs: (waitSeconds ?? 0) * 1000 })
 }
 
 /**
@@ -96,7 +87,8 @@ interface RawPage {
   horizon: number | null
 }
 
-function toPage<Events extends object>(answer: Answer): EventPage<Events> {
+/** The page in a response. */
+export function toPage<Events extends object>(answer: Answer): EventPage<Events> {
   const { next, horizon } = jsonOf<RawPage>(answer)
   return { events: eventsOf(answer), next, horizon }
 }

@@ -3,7 +3,7 @@ import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { createBackoff } from '../base/ports/backoff.ts'
 import { aborted, sleep } from '../base/ports/sleep.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
-import type { EventPage, FollowOptions, ReadEvent, ReadOptions } from './types.ts'
+import type { FollowOptions, ReadOptions } from './types.ts'
 import { isHidden, onVisibility } from './visibility.ts'
 import { warnOfProxy } from './warn-of-proxy.ts'
 
@@ -13,7 +13,7 @@ const defaultPollMs = 1000
 const retry = { minMs: 100, maxMs: 2000 }
 
 /** Reads one page of the followed stream. */
-export type ReadPage<Events extends object> = (options: ReadOptions) => Promise<EventPage<Events>>
+export type ReadPage<Event> = (options: ReadOptions) => Promise<{ events: Event[]; next: number }>
 
 /** Where to continue; undefined: with the next new event. */
 type Place = number | undefined
@@ -24,10 +24,10 @@ type Place = number | undefined
  *
  * @throws errors of reading that trying again can't solve
  */
-export async function* follow<Events extends object>(
-  read: ReadPage<Events>,
+export async function* follow<Event>(
+  read: ReadPage<Event>,
   options: FollowOptions,
-): AsyncGenerator<ReadEvent<Events>, void, undefined> {
+): AsyncGenerator<Event, void, undefined> {
   assertTenantOrAll(options)
   const { signal, pollMs = defaultPollMs } = options
   const ask = createAsking(read, options)
@@ -63,7 +63,7 @@ async function whileShown<T>(
 }
 
 /** Tries until there is a response; undefined: the signal aborted. */
-function createAsking<Events extends object>(read: ReadPage<Events>, options: FollowOptions) {
+function createAsking<Event>(read: ReadPage<Event>, options: FollowOptions) {
   const { from, limit, types, tenant, waitSeconds = defaultWaitSeconds } = options
   let canWait = true
   const backoff = createBackoff(retry)
@@ -86,7 +86,7 @@ function createAsking<Events extends object>(read: ReadPage<Events>, options: Fo
   const startOf = (after: Place): ReadOptions =>
     after === undefined ? { from } : { after, ...(canWait ? { waitSeconds } : {}) }
 
-  return async (after: Place, signal: AbortSignal | undefined): Promise<EventPage<Events> | undefined> => {
+  return async (after: Place, signal: AbortSignal | undefined) => {
     while (!isAborted(signal)) {
       try {
         const page = await read({ ...startOf(after), limit, types, tenant, signal })

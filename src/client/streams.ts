@@ -10,6 +10,7 @@ import {
   eventText,
   getEvents,
   postEvents,
+  toPage,
   toPublishedMany,
   toPublishedOne,
   typeList,
@@ -132,7 +133,8 @@ export interface ConsumerClient<Events extends object = AnyEvents> {
 /** @throws INVALID_NAME for names that can't be part of a URL */
 export function createStream<Events extends object>(send: Send, name: string): StreamClient<Events> {
   const path = `/v1/streams/${segment('stream', name)}`
-  const read: StreamClient<Events>['read'] = (options = {}) => getEvents(send, `${path}/events`, options)
+  const read: StreamClient<Events>['read'] = async (options = {}) =>
+    toPage(await getEvents(send, `${path}/events`, options))
   return {
     name,
     async publish(event, options = {}) {
@@ -214,12 +216,7 @@ function createConsumer<Events extends object>(
     async read(options = {}) {
       assertTenantOrAll(options)
       const { limit, types, tenant, waitSeconds, signal } = options
-      const answer = await send({
-        path: `${path}/events`,
-        query: { limit, type: typeList(types), tenant, wait: waitSeconds },
-        signal,
-        waitMs: (waitSeconds ?? 0) * 1000,
-      })
+      const answer = await getEvents(send, `${path}/events`, { limit, types, tenant, waitSeconds, signal })
       const { next, horizon, after, missed } = jsonOf<EventPage & ConsumerPlace>(answer)
       return { events: eventsOf<Events>(answer), next, horizon, after, missed }
     },

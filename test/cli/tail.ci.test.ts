@@ -46,6 +46,15 @@ describe('millrace tail', () => {
     expect(JSON.parse(second!).webhookId).toMatch(/^evt_/)
   })
 
+  it('writes a page at a time, and --count ends within one', async () => {
+    await publish('paged', ...Array.from({ length: 1_200 }, (_, n) => String(n)))
+    const command = tail(['paged', '--json', '--count', '1100'])
+    await command.done
+    const lines = command.out().trimEnd().split('\n')
+    expect(lines.map((line) => JSON.parse(line).data)).toEqual(Array.from({ length: 1_100 }, (_, n) => n))
+    expect(command.writes()).toBe(2)
+  })
+
   it('never lets a publisher control the terminal', async () => {
     await publishEvents(server.db, 'hostile', [
       { type: 'a\u009b2J', dataText: '"\u007f\u202e\u009b31m"', key: 'k\u0090' },

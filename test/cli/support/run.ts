@@ -9,6 +9,8 @@ export interface RunningCommand {
   /** All that it has printed so far. */
   out(): string
   err(): string
+  /** How often it has written to its output. */
+  writes(): number
   /** Resolves once its output satisfies the condition. */
   until(met: (out: string, err: string) => boolean): Promise<void>
   /** Ctrl-C. */
@@ -40,9 +42,11 @@ export interface CommandOptions {
 export function start(args: string[], options: CommandOptions = {}): RunningCommand {
   const waiters = createWaiters()
   const texts = { out: '', err: '' }
+  let writes = 0
   const output = (name: 'out' | 'err'): TextOutput => ({
     write(text) {
       texts[name] += text
+      if (name === 'out') writes++
       waiters.changed()
     },
     drained: async () => {},
@@ -64,6 +68,7 @@ export function start(args: string[], options: CommandOptions = {}): RunningComm
   return {
     out: () => texts.out,
     err: () => texts.err,
+    writes: () => writes,
     until: (met) =>
       waiters.until(
         () => met(texts.out, texts.err),
