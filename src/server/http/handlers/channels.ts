@@ -59,12 +59,7 @@ function toSource(
   const values = listener[Symbol.asyncIterator]()
   if (ended.aborted) left.abort()
   else ended.addEventListener('abort', () => left.abort(), { once: true })
-  return {
-    async next() {
-      const { done, value } = await values.next()
-      return done ? null : toMessage(value)
-    },
-  }
+  return { next: () => values.next().then(({ done, value }) => (done ? null : toMessage(value))) }
 }
 
 function toMessage(value: ChannelValue): string {
