@@ -78,7 +78,7 @@ const usage = `Usage: npm run bench -- [part …] [--rounds N] [--full] [--quick
   --quick     a smoke test: one round, small sizes, nothing is judged or kept
   --case ID   only this case, of those whose ids a run prints; repeatable, and nothing is kept
   --who NAME  only this contestant; repeatable, and nothing is kept
-\`installed\` stands for the parts installed-*. They, \`internet\`, \`formats\`, \`delivery\`, \`old-snapshot\`, \`delays\`, \`retention\`, \`worker-costs\`, \`lone-event\`, \`receipts\` and \`drain-instructions\` also take:
+\`installed\` stands for the parts installed-*. They, \`internet\`, \`formats\`, \`delivery\`, \`old-snapshot\`, \`delays\`, \`retention\`, \`worker-costs\`, \`lone-event\`, \`receipts\`, \`reading\`, \`sql-publish\` and \`drain-instructions\` also take:
   --before DIR  measures that built checkout beside this one
   --no-build    installs dist/ as it is
 \`buffers\` and \`bad-day\` take these two, and:
