@@ -8,7 +8,9 @@ DECLARE
   v_flat CONSTANT text := E'[^][{}"\\\\]|"(?:[^"\\\\]|\\\\.)*"';
   v_brackets text COLLATE "C";
 BEGIN
-  IF octet_length(v_text) - octet_length(replace(replace(v_text, '[', ''), '{', '')) <= p_levels THEN
+  -- if the beginning alone has too many braces, the rest needs no counting
+  IF split_part(left(v_text, octet_length(v_text) / 16), '{', p_levels + 2) = ''
+      AND octet_length(v_text) - octet_length(replace(replace(v_text, '[', ''), '{', '')) <= p_levels THEN
     RETURN false;
   END IF;
   -- One pattern recognizes texts of up to 32 levels, in a tenth of the time that the rest takes. It needs four bytes for each character.

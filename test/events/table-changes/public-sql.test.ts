@@ -55,7 +55,7 @@ describe('publish_event', () => {
         1,
       )
       return {
-        json: JSON.stringify([value, ...Array<object>(40).fill({})], null, 1),
+        json: JSON.stringify([value, ...Array.from({ length: 40 }, () => ({}))], null, 1),
         depth: levels.length + 1,
       }
     })
@@ -72,14 +72,17 @@ describe('publish_event', () => {
     const wakes: unknown[] = []
     listener.on('notification', ({ payload }) => wakes.push(payload))
     await listener.query('listen "millrace.wake"')
-    await client.query(`begin; set local track_functions = 'pl'`)
+    await client.query('begin')
     const { rows } = await client.query(
       `select millrace.publish_event('rows-' || n % 2, 'a', ' "ü" ', 'k', 'acme')::int as offset from generate_series(1, 6) n`,
     )
-    const counted = await client.query(
-      `select pg_stat_get_xact_function_calls('millrace.append'::regproc)::int as calls`,
-    )
-    expect(counted.rows).toEqual([{ calls: 2 }])
+    // an error tells in which function it was raised
+    for (const stream of ['rows-0', 'rows-new']) {
+      const failing = client.query(`savepoint s; select millrace.publish_event('${stream}', 'a', 'words')`)
+      const { where } = await failing.catch((error) => error)
+      expect(where.includes('append(')).toBe(stream === 'rows-new')
+      await client.query('rollback to s')
+    }
     await client.query(`select millrace.publish_event('rows-0', 'a', '1', headers => '{"a":"b"}')`)
     await client.query(
       `select millrace.publish_event('rows-0', 'a', '2', idempotency_key => 'i') from generate_series(1, 2)`,

@@ -162,10 +162,13 @@ describe('the log of a webhook', () => {
 
   it('only reads as far back as a page needs, also if the portal hides events', async () => {
     const { id } = await world.webhook({ types: ['a'] })
-    const shown = await publish(...Array<string>(1_000).fill('a'))
+    // Postgres would read all of a small table
+    await world.sql(`insert into millrace.events (stream_id, "offset", type, data, published_at)
+      select stream_id, nextval('millrace.event_offset'), 'a', '1', now() from millrace.webhooks, generate_series(1, 20000)`)
+    const shown = await publish('a', 'a')
     const page = async (db = world.db) => {
       const { deliveries, next } = await listDeliveries(db, id, { limit: 2 }, { isPortal: true })
-      expect([deliveries.map(({ offset }) => offset), next]).toEqual([[shown[999], shown[998]], shown[998]])
+      expect([deliveries.map(({ offset }) => offset), next]).toEqual([shown.toReversed(), shown[0]])
     }
     await world.sql('analyze')
     await page()
