@@ -71,22 +71,22 @@ export const goals: readonly Goal[] = [
   one('P1', 'as above, append', 'publish-one', ['emmett'], 1),
   one('P2', 'publish 1,000 at once', 'publish-many', ['bare'], 0.8),
   ...[
-    figure('P157', '`publish_event` with 100 KB', 'sql-100kb', 'cpu', 2),
-    figure('P157', 'the same, with 1 MB', 'sql-1mb', 'cpu', 2),
-    figure('P157', '`publish_event` for each row of a query', 'sql-rows', 'cpu', 6),
-    figure('P157', '`tail --json` of 50,000 events', 'read-tail', 'cpu', 1.5),
+    figure('P143', '`publish_event` with 100 KB', 'sql-100kb', 'cpu', 2),
+    figure('P143', 'the same, with 1 MB', 'sql-1mb', 'cpu', 2),
+    figure('P143', '`publish_event` for each row of a query', 'sql-rows', 'cpu', 6),
+    figure('P143', '`tail --json` of 50,000 events', 'read-tail', 'cpu', 1.5),
   ].map((goal) => ({ ...goal, against: ['bare'] })),
   ...[
-    figure('P157', "a page of a busy endpoint's deliveries", 'read-deliveries', 'cpu', 1.5),
-    figure('P157', 'the same, in the portal', 'read-portal', 'cpu', 1.5),
+    figure('P143', "a page of a busy endpoint's deliveries", 'read-deliveries', 'cpu', 1.5),
+    figure('P143', 'the same, in the portal', 'read-portal', 'cpu', 1.5),
   ].map((goal) => ({ ...goal, against: ['quiet'] })),
   {
-    ...figure('P157', 'catching up on 50,000 events by server-sent events', 'read-sse', 'cpu', 1.5),
+    ...figure('P143', 'catching up on 50,000 events by server-sent events', 'read-sse', 'cpu', 1.5),
     against: ['pages'],
   },
   {
     ...figure(
-      'P157',
+      'P143',
       'the overview of 1,000 customers, if `--before` is be8808f6',
       'read-overview',
       'cpu',
@@ -239,8 +239,8 @@ export const goals: readonly Goal[] = [
     'start',
     20,
   ),
-  { ...figure('P157', "a batch with Zod's patterns", 'schemas-patterns', 'cpu', 3), against: ['no schema'] },
-  { ...figure('P157', 'as above, with events of 2 KB', 'schemas-large', 'cpu', 3), against: ['no schema'] },
+  { ...figure('P142', "a batch with Zod's patterns", 'schemas-patterns', 'cpu', 3), against: ['no schema'] },
+  { ...figure('P142', 'as above, with events of 2 KB', 'schemas-large', 'cpu', 3), against: ['no schema'] },
   figure('P131', 'rings of a Worker, at 30 events a second', 'worker-rings', 'rings', 0.3),
   { ...figure('P132', "an isolate's first publish", 'worker-first', 'cpu', 2), against: ['bare'] },
   ...Object.entries({ '10s': '10 s', '20min': '20 minutes' }).flatMap(([id, time]) => [

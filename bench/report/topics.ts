@@ -32,8 +32,7 @@ export const comparisons: Record<string, Row[]> = {
 export const topics: Record<string, string[]> = {
   transactions: ['installed-transactions', 'commits'],
   requests: ['installed-webhooks', 'lone-event'],
-  events: ['publish', 'schemas', 'tables', 'retention'],
-  events: ['publish', 'sql-publish', 'reading', 'tables', 'retention'],
+  events: ['publish', 'sql-publish', 'schemas', 'reading', 'tables', 'retention'],
   consumers: ['consumers'],
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
