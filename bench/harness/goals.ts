@@ -241,6 +241,7 @@ export const goals: readonly Goal[] = [
   ),
   { ...figure('P142', "a batch with Zod's patterns", 'schemas-patterns', 'cpu', 3), against: ['no schema'] },
   { ...figure('P142', 'as above, with events of 2 KB', 'schemas-large', 'cpu', 3), against: ['no schema'] },
+  figure('P142', 'the costliest schema and event within the limits', 'schemas-costly', 'cpu', 1000),
   figure('P131', 'rings of a Worker, at 30 events a second', 'worker-rings', 'rings', 0.3),
   { ...figure('P132', "an isolate's first publish", 'worker-first', 'cpu', 2), against: ['bare'] },
   ...Object.entries({ '10s': '10 s', '20min': '20 minutes' }).flatMap(([id, time]) => [

@@ -3,10 +3,14 @@
 // Each contestant publishes the same batches of 1,000 events to a stream of its own. One stream describes their type
 // with a schema that Zod wrote, and the other has no types. The figure is the CPU time of this process and of Postgres.
 // The small event has only texts with patterns. The event of 2 KB adds a list of lines, with a UUID in each.
+//
+// The last case checks one event against each of some costly schemas, without a database. Its figure is the slowest.
 import { z } from 'zod'
+import { compileSchema } from '../../src/base/json/validation/compile-schema.ts'
 import { createEventTypes } from '../../src/events/event-types/event-types-handle.ts'
 import { publishEvents } from '../../src/events/streams/publish-events.ts'
-import type { Case, Contestant, Part } from '../harness/case.ts'
+import { costly } from '../harness/costly-schemas.ts'
+import type { Case, Contestant, Part, Sample } from '../harness/case.ts'
 import { watchPostgres } from '../harness/cpu-time.ts'
 import type { Base } from '../harness/lab.ts'
 
@@ -53,6 +57,16 @@ function publisher(
   }
 }
 
+async function costliest(): Promise<Sample> {
+  const times = Object.values(costly).map((make) => {
+    const [schema, item] = make()
+    const before = process.cpuUsage()
+    compileSchema(schema)([item])
+    return process.cpuUsage(before).user / 1000
+  })
+  return { cpu: Math.max(...times) }
+}
+
 export const schemas: Part = {
   name: 'schemas',
   async open(lab, { quick }) {
@@ -76,6 +90,13 @@ export const schemas: Part = {
         ],
       })
     }
+    cases.push({
+      id: 'schemas-costly',
+      title: 'the costliest schema and event within the limits',
+      units: { cpu: 'CPU ms' },
+      contestants: [{ name: 'Millrace', measure: costliest }],
+      once: true,
+    })
     return { cases, close: () => base.close() }
   },
 }

@@ -11,6 +11,8 @@ import { findRepeatedName } from '../../base/json/validation/repeated-name.ts'
 interface TypeCheck {
   mistakeIn(dataText: string, budget: Budget): Mistake | null
   onMismatch: EventType['onMismatch']
+  /** About what its first event costs more than the others; 0 after that. */
+  compileSteps: number
 }
 
 /** The event types of a stream, as this process last read them. */
@@ -67,7 +69,8 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   let size = row.types.length
   for (const [type, schema, onMismatch, patternBytes] of types) {
     size += patternBytes
-    checks.set(type, { mistakeIn: checkOfText(schema), onMismatch })
+    const compileSteps = patternBytes + 20 * JSON.stringify(schema).length
+    checks.set(type, { mistakeIn: checkOfText(schema), onMismatch, compileSteps })
   }
   const catalogue = { version: row.version, checks, size }
   known.set(stream, catalogue)
@@ -88,18 +91,34 @@ export function checkOfText(schema: JsonSchema): TypeCheck['mistakeIn'] {
   }
 }
 
-/** Finds events that don't match the schema of their type. Events of other types may have any data. */
-export function findMismatches(
+/** About 100 ms of work. */
+const stepsInTurn = 2_000_000
+
+/**
+ * Finds events that don't match the schema of their type. Events of other types may have any data. A large batch may take
+ * seconds, so this yields now and then, and no event gets more of the budget than it would alone.
+ */
+export function* findMismatches(
   { checks }: Catalogue,
   events: readonly { type: string; dataText: string }[],
-): Mismatch[] {
-  if (checks.size === 0) return []
-  const budget = budgetFor(events.length)
-  return events.flatMap(({ type, dataText }, index) => {
+): Generator<void, Mismatch[]> {
+  const mismatches: Mismatch[] = []
+  if (checks.size === 0) return mismatches
+  let [stepsLeft, sinceYield] = [budgetFor(events.length).steps, 0]
+  for (const [index, { type, dataText }] of events.entries()) {
     const check = checks.get(type)
-    const mistake = check?.mistakeIn(dataText, budget) ?? null
-    return check === undefined || mistake === null
-      ? []
-      : { ...mistake, index, type, onMismatch: check.onMismatch }
-  })
+    if (check === undefined) continue
+    if (sinceYield > stepsInTurn) {
+      sinceYield = 0
+      yield
+    }
+    const given = Math.min(stepsLeft, budgetFor(1).steps)
+    const budget = { steps: given }
+    const mistake = check.mistakeIn(dataText, budget)
+    if (mistake !== null) mismatches.push({ ...mistake, index, type, onMismatch: check.onMismatch })
+    stepsLeft -= given - budget.steps
+    sinceYield += given - budget.steps + check.compileSteps
+    check.compileSteps = 0
+  }
+  return mismatches
 }

@@ -1,4 +1,5 @@
 import { isHttpBatch } from '../../postgres/db/batch.ts'
+import { soon } from '../../postgres/db/share-statement.ts'
 import { isCatalogueOutdated } from '../../postgres/db/translate-error.ts'
 import { executorFor, type Db } from '../../postgres/db/port.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
@@ -33,10 +34,15 @@ export async function publishMatching(
   publish: (version: string | null) => Promise<Published | null>,
 ): Promise<Published> {
   if (checked in Object(options)) return (await publish(null))!
+  const isInBatch = options.tx && isHttpBatch(options.tx)
   // a batch over HTTP gets no answer before it commits; everywhere else, types from the same transaction count
-  const on = options.tx && isHttpBatch(options.tx) ? db : executorFor(db, options)
+  const on = isInBatch ? db : executorFor(db, options)
   for (let catalogue = knownCatalogue(db, stream); ;) {
-    const mismatches = findMismatches(catalogue, events)
+    const checking = findMismatches(catalogue, events)
+    let found = checking.next()
+    // a batch keeps its statements in the order in which they come, so it can't wait
+    for (; !found.done; found = checking.next()) if (!isInBatch) await new Promise<void>(soon)
+    const mismatches = found.value
     const refused = mismatches.find(({ onMismatch }) => onMismatch === 'refuse')
     // a repeated publish returns the first result, even if the schema has changed since
     const mayRepeat = options.idempotencyKey !== undefined && options.tx === undefined

@@ -1,4 +1,4 @@
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
@@ -81,6 +81,22 @@ describeOnEveryDriver('event types', (given, { capabilities }) => {
     expect(await stored('strict')).toEqual([])
     await orders.publishMany([created({ total: 1 }), { type: 'other', data: 1 }])
     expect(await stored('strict')).toEqual([{ total: 1 }, 1])
+  })
+
+  it('let other work run while a costly batch is checked, and give no event more than its own share', async () => {
+    const allOf = Array.from({ length: 1000 }, () => ({ type: 'array' }))
+    await store.eventTypes.set('costly', 'order.created', { schema: { allOf } })
+    const zeros = (length: number) => ({ type: 'order.created', dataText: `[${Array(length).fill(0)}]` })
+    const others = Array.from({ length: 5000 }, () => ({ type: 'other', dataText: '1' }))
+    const publish = (...events: typeof others) => publishEvents(given().db, 'costly', [...events, ...others])
+    await expect(publish(zeros(6000))).rejects.toThrow('too large or too deep')
+    const parse = vi.spyOn(JSON, 'parse')
+    onTestFinished(() => parse.mockRestore())
+    const event = zeros(2500)
+    const checked = () => parse.mock.calls.filter(([text]) => text === event.dataText).length
+    const inNextTurn = new Promise((resolve) => setImmediate(() => resolve(checked())))
+    await publish(event, event, event)
+    expect(checked() - Number(await inNextTurn)).toBe(2)
   })
 
   it('refuse data with a field that occurs twice, because receivers may read the one that was not checked', async () => {

@@ -1,4 +1,4 @@
-import type { Schema } from './schemas.ts'
+type Schema = Record<string, unknown>
 
 function times<Item>(length: number, item: (index: number) => Item): Item[] {
   return Array.from({ length }, (_, index) => item(index))
