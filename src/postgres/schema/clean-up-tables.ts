@@ -1,6 +1,5 @@
-import { sql } from 'drizzle-orm'
 import { bigint, index, integer, primaryKey, text, type PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** What erasures and the clean-up need to find rows whose parent is gone. */
 export function cleanUpTables(schema: PgSchema) {
@@ -12,9 +11,7 @@ export function cleanUpTables(schema: PgSchema) {
     'failed_events',
     {
       offset: bigint('offset', { mode: 'number' }).notNull(),
-      at: timestamptz('at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      at: writtenAt('at'),
       streamId: integer('stream_id').notNull(),
       /** '': the row is only there for `run_ids`. */
       tenant: text('tenant').notNull(),

@@ -18,5 +18,12 @@ export const timestamptz = customType<{ data: Date; driverData: string }>({
   toDriver: (value) => sql`${value.toISOString()}::text::timestamptz`,
 })
 
+/** A time that is required. By default, it is the moment at which its row is written. */
+export function writtenAt<Name extends string>(name: Name) {
+  return timestamptz(name)
+    .notNull()
+    .default(sql`clock_timestamp()`)
+}
+
 /** The id of a transaction. */
 export const xid8 = customType<{ data: string }>({ dataType: () => 'xid8' })

@@ -1,7 +1,6 @@
-import { sql } from 'drizzle-orm'
 import { bigint, index, integer, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** What drains remember from one invocation to the next, and forwarders from one start or poll to the next. */
 export function drainTables(schema: PgSchema) {
@@ -17,9 +16,7 @@ export function drainTables(schema: PgSchema) {
       /** Who can take the webhook: see `format_key.sql` and `backlog_line.sql`. */
       format: text('format').notNull().default(''),
       /** Claims take webhooks in this order, and not before this time. */
-      dueAt: timestamptz('due_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      dueAt: writtenAt('due_at'),
     },
     (t) => [index('backlog_due').on(t.format, t.dueAt), index('backlog_webhook').on(t.webhookId)],
   )

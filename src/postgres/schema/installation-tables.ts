@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** The database's identity, the migrations applied to it, and the API keys. */
 export function installationTables(schema: PgSchema) {
@@ -32,9 +32,7 @@ export function installationTables(schema: PgSchema) {
       gapThrough: bigint('gap_through', { mode: 'number' }),
       /** The last offset when the database was upgraded from format 1; 0: it wasn't. See `messageIds`. */
       format1Through: bigint('format_1_through', { mode: 'number' }).notNull().default(0),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
     },
     (t) => [check('installation_one_row', sql`${t.singleton} = 1`)],
   )
@@ -70,9 +68,7 @@ export function installationTables(schema: PgSchema) {
     hash: text('hash').notNull(),
     /** A process that knows the migration of this name can run, even if it doesn't know this one. */
     compatibleWith: text('compatible_with').notNull(),
-    appliedAt: timestamptz('applied_at')
-      .notNull()
-      .default(sql`clock_timestamp()`),
+    appliedAt: writtenAt('applied_at'),
   })
 
   /** Rows without scopes are no keys: tenants' tokens and the console's sessions last as long as theirs exists. */
@@ -92,9 +88,7 @@ export function installationTables(schema: PgSchema) {
       streams: text('streams').array(),
       /** How often the key was changed. Null: an earlier release created it, in which `read` included `work`. */
       revision: integer('revision'),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
     },
     (t) => [
       index('api_keys_tenant')

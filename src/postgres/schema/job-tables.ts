@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, jsonb, primaryKey, text, unique } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** What apps have declared: see `declare_app.sql`. */
 export function jobTables(schema: PgSchema) {
@@ -22,9 +22,7 @@ export function jobTables(schema: PgSchema) {
       url: text('url'),
       /** It has run since then although it is replaced, and its successor wasn't seen. */
       aloneSince: timestamptz('alone_since'),
-      appliedAt: timestamptz('applied_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      appliedAt: writtenAt('applied_at'),
     },
     (t) => [
       unique('deployments_hash').on(t.hash),

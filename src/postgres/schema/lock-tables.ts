@@ -1,7 +1,6 @@
-import { sql } from 'drizzle-orm'
 import { bigint, index, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** Locks with a time limit. */
 export function lockTables(schema: PgSchema) {
@@ -20,9 +19,7 @@ export function lockTables(schema: PgSchema) {
       fence: bigint('fence', { mode: 'number' }).notNull(),
       /** When the lock expires; in the past: free. */
       until: timestamptz('until').notNull(),
-      acquiredAt: timestamptz('acquired_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      acquiredAt: writtenAt('acquired_at'),
     },
     (t) => [index('locks_until').on(t.until)],
   )

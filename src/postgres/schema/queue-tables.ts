@@ -13,7 +13,7 @@ import {
   uuid,
 } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz, verbatimJson } from './column-types.ts'
+import { timestamptz, verbatimJson, writtenAt } from './column-types.ts'
 
 /** The columns that a message and its dead letter have in common. */
 function carried() {
@@ -41,9 +41,7 @@ export function queueTables(schema: PgSchema) {
     {
       id: integer('id').primaryKey().generatedAlwaysAsIdentity(),
       name: text('name').notNull().unique(),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
       /** How long finished messages are kept; null: they are deleted at once. */
       retainFinishedMs: bigint('retain_finished_ms', { mode: 'number' }),
       /** Nothing is claimed until the queue is resumed. */
@@ -322,9 +320,7 @@ export function queueTables(schema: PgSchema) {
       queueId: integer('queue_id')
         .notNull()
         .references(() => queues.id, { onDelete: 'cascade' }),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
     },
     (t) => [primaryKey({ columns: [t.topic, t.queueId] }), index('topic_bindings_queue').on(t.queueId)],
   )

@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz, verbatimJson } from './column-types.ts'
+import { timestamptz, verbatimJson, writtenAt } from './column-types.ts'
 
 /** Schedules, which publish events or send messages at set times. */
 export function scheduleTables(schema: PgSchema) {
@@ -41,12 +41,8 @@ export function scheduleTables(schema: PgSchema) {
       lastError: text('last_error'),
       /** After a failure: the earliest time to try again. */
       retryAt: timestamptz('retry_at'),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
-      updatedAt: timestamptz('updated_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
+      updatedAt: writtenAt('updated_at'),
     },
     (t) => [
       // finds what is due, and when the next one is

@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, jsonb, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz, verbatimJson } from './column-types.ts'
+import { timestamptz, verbatimJson, writtenAt } from './column-types.ts'
 
 /** Streams, their event types and events, consumers' positions, and idempotency keys. */
 export function streamTables(schema: PgSchema) {
@@ -16,9 +16,7 @@ export function streamTables(schema: PgSchema) {
     {
       id: integer('id').primaryKey().generatedAlwaysAsIdentity(),
       name: text('name').notNull().unique(),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
       /** Retention: events older than this may be deleted; null: no limit. */
       retainAgeMs: bigint('retain_age_ms', { mode: 'number' }),
       /** Retention: how many of the newest events are kept; null: all. */
@@ -68,9 +66,7 @@ export function streamTables(schema: PgSchema) {
       onMismatch: text('on_mismatch', { enum: ['refuse', 'report'] }).notNull(),
       /** What the patterns of its schema take in the memory of whoever publishes. */
       patternBytes: integer('pattern_bytes').notNull(),
-      updatedAt: timestamptz('updated_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      updatedAt: writtenAt('updated_at'),
       /** Like that of a stream. */
       retiredAt: timestamptz('retired_at'),
     },
@@ -113,9 +109,7 @@ export function streamTables(schema: PgSchema) {
       tenant: text('tenant').notNull().default(''),
       consumer: text('consumer').notNull(),
       offset: bigint('offset', { mode: 'number' }).notNull(),
-      updatedAt: timestamptz('updated_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      updatedAt: writtenAt('updated_at'),
       /** How often Millrace has moved it as a consumer of an app; null: no app has declared it. */
       batches: bigint('batches', { mode: 'number' }),
       /** The last `rebuild` of its trigger whose reset has committed. */

@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, primaryKey, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, writtenAt } from './column-types.ts'
 
 /** Tenants with webhooks, keys or settings, and the progress of erasing them. */
 export function tenantTables(schema: PgSchema) {
@@ -17,9 +17,7 @@ export function tenantTables(schema: PgSchema) {
       description: text('description'),
       /** The customer can't create a webhook once it has this many: see webhook_quota.sql. */
       maxWebhooks: integer('max_webhooks'),
-      createdAt: timestamptz('created_at')
-        .notNull()
-        .default(sql`clock_timestamp()`),
+      createdAt: writtenAt('created_at'),
       /** Since when the tenant is suspended, and nothing is sent to its webhooks; null: it is not. */
       suspendedAt: timestamptz('suspended_at'),
       /** Since when the tenant is being erased. The row itself is deleted last. */
