@@ -19,8 +19,6 @@ export interface SessionOptions {
   onStanding: () => void
   /** The database rejects a channel, although the connection works. The channel must not be requested again. */
   onRefused: (channel: string, error: unknown) => void
-  /** How often to check with a statement that the server still answers. Default: never. */
-  heartbeatMs?: number
   /** Aborting it ends the session. */
   signal: AbortSignal
 }
@@ -55,15 +53,12 @@ export function createSession(connection: DirectConnection, options: SessionOpti
   connection.onClose(lose)
 
   const run = createQueue(options.clock, gone.signal, lose)
-  const ping = (): Promise<unknown> => run('the heartbeat', () => connection.query('select 1'))
-  const stopHeartbeat = startHeartbeat(options.clock, options.heartbeatMs, ping)
   return {
     reconcile: createReconciler({ connection, options, standing: new Set(), run, lose }),
     run,
-    ping,
+    ping: () => run('the heartbeat', () => connection.query('select 1')),
     lost: lost.promise,
     async close() {
-      stopHeartbeat()
       options.signal.removeEventListener('abort', end)
       lose()
       await connection.close()
@@ -156,23 +151,4 @@ async function apply(given: Reconciling, steps: Step[]): Promise<void> {
 function refuse({ options }: Reconciling, step: Step, error: unknown): void {
   if (step.verb === 'UNLISTEN') throw error
   options.onRefused(step.channel, error)
-}
-
-function startHeartbeat(clock: Clock, everyMs: number | undefined, beat: () => Promise<unknown>): () => void {
-  if (everyMs === undefined) return () => {}
-  let stopped = false
-  let timer = clock.setTimeout(tick, everyMs)
-  function tick(): void {
-    // if a heartbeat fails, the session is lost, which also ends the heartbeats
-    beat().then(
-      () => {
-        if (!stopped) timer = clock.setTimeout(tick, everyMs as number)
-      },
-      () => {},
-    )
-  }
-  return () => {
-    stopped = true
-    clock.clearTimeout(timer)
-  }
 }

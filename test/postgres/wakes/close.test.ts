@@ -17,7 +17,7 @@ function alive(kind: 'sockets' | 'timers'): number {
 describe('the close of a notifier', () => {
   it('ends listeners, subscriptions, waits and the session, and leaves no socket and no timer', async () => {
     const clock = createDrivenClock()
-    const notifier = harness.notifier({ ports: { ...harness.ports, clock }, heartbeatMs: 1000 })
+    const notifier = harness.notifier({ ports: { ...harness.ports, clock } })
     await harness.outside.query('select 1')
     const before = { sockets: alive('sockets'), timers: alive('timers') }
     const aborter = new AbortController()

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { WakeMode } from '../../../src/base/ports/waker.ts'
 import { createDrivenClock } from '../../support/clock.ts'
-import { createHarness, eventually, notification, soon, take, type Harness } from './support/harness.ts'
+import { createHarness, notification, soon, take, type Harness } from './support/harness.ts'
 
 let harness: Harness
 beforeEach(async () => {
@@ -91,15 +91,18 @@ describe('a lost connection', () => {
 })
 
 describe('a half-open connection', () => {
-  it('is noticed by the heartbeat within 30 s, though no reset ever comes', async () => {
+  it('is noticed after a write that it does not hear, though no reset ever comes', async () => {
     const clock = createDrivenClock()
-    const notifier = harness.notifier({ heartbeatMs: 15_000, ports: { ...harness.ports, clock } })
+    const notifier = harness.notifier({ ports: { ...harness.ports, clock } })
     const listener = notifier.listen('c')
     notifier.start()
     await soon(notifier.waitFor('listening'), 'listening')
     harness.proxy.blackhole()
-    // the beat after 15 s, and 10 s for its answer. Closing the socket then takes up to 2 s of real time
-    await clock.advance(25_000)
+    // the notification of the self-test no longer counts after a second
+    await clock.advance(1000)
+    notifier.expectWake!()
+    // the beat after 1 s, and 10 s for its answer. Closing the socket then takes up to 2 s of real time
+    await clock.advance(11_000)
     await soon(notifier.waitFor('degraded'), 'degraded')
     expect(notifier.lastError?.message).toContain('the heartbeat')
 
@@ -108,20 +111,6 @@ describe('a half-open connection', () => {
     await clock.advance(2000)
     await soon(notifier.waitFor('listening'), 'listening')
     expect(await take(listener, 1)).toEqual([{ kind: 'reconnected' }])
-  })
-
-  it('keeps a healthy connection through many heartbeats', async () => {
-    const clock = createDrivenClock()
-    const notifier = harness.notifier({ heartbeatMs: 15_000, ports: { ...harness.ports, clock } })
-    notifier.start()
-    await soon(notifier.waitFor('listening'), 'listening')
-    for (let beat = 0; beat < 10; beat++) {
-      // the one timer is the heart's; while a beat is on its way it is the bound of the answer
-      await eventually(() => expect(clock.nextIn()).toBe(15_000))
-      await clock.advance(15_000)
-    }
-    expect(notifier.mode).toBe('listening')
-    expect(harness.proxy.accepted()).toBe(2)
   })
 
   it('spends no SQL on an idle connection unless asked to', async () => {
