@@ -13,10 +13,7 @@ it('gives up a statement whose connection has fallen silent, and its place in th
   const proxy = await createTcpProxy({ host: hostname, port: Number(port) })
   onTestFinished(() => proxy.close())
   const pool = new pg.Pool({ connectionString: proxy.through(database.url), max: 1 })
-  const cut = (client: pg.PoolClient): void => {
-    ;(client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream.destroy()
-  }
-  const guarded = guardPool<pg.PoolClient>(pool as never, cut, 500)
+  const guarded = guardPool<pg.PoolClient>(pool as never, 500)
   onTestFinished(() => guarded.close())
   const one = async (): Promise<unknown> => (await pool.query('select 1 as n')).rows
 

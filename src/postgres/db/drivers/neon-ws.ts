@@ -66,7 +66,7 @@ export function createNeonWsDb(options: NeonWsOptions): Db {
     ;(made as unknown as { Client: typeof Client }).Client = ConfiguredClient
     return made
   })
-  const guarded = guardPool<PoolClient>(pool as never, cutSocket)
+  const guarded = guardPool<PoolClient>(pool as never)
   guardPoolSettings(pool, createSettingsGuard(schema))
   const base = { tables, schema, environment }
   const transaction = transactionsOn(
@@ -90,9 +90,8 @@ export function createNeonWsDb(options: NeonWsOptions): Db {
         ...(connectionString && { connectionString: throughGateway(connectionString, gateway) }),
       }
       const client = new ConfiguredClient(config)
-      const destroy = (): void => cutSocket(client)
-      const watch = (): (() => void) => watchWebSocket(socketOf(client), destroy)
-      return openSession({ client, config, destroy, signal, watch, pool: sourceOf(options, pool) })
+      const watch = (): (() => void) => watchWebSocket(socketOf(client), () => cutSocket(client))
+      return openSession({ client, config, signal, watch, pool: sourceOf(options, pool) })
     },
     close: guarded.close,
   }

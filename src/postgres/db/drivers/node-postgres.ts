@@ -2,7 +2,6 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { batchInTransaction } from '../batch.ts'
-import { cutSocket } from '../client-internals.ts'
 import type { Db, DirectConnection } from '../port.ts'
 import { createSettingsGuard } from '../settings-guard.ts'
 import { directNeonUrl } from './neon-url.ts'
@@ -86,7 +85,7 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
     },
   )
   const poolerCheck = poolerCheckOf(sourceOf(options, pool))
-  const guarded = guardPool<pg.PoolClient>(pool as never, cutSocket)
+  const guarded = guardPool<pg.PoolClient>(pool as never)
   guardPoolSettings(pool, createSettingsGuard(schema, uncheckedRun))
   const base = { tables, schema, environment }
   const transaction = transactionsOn(
@@ -109,13 +108,7 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
       )
       const config = { ...directSettings(options), ...shared }
       const client = new Client(config)
-      return openSession({
-        client,
-        config,
-        destroy: () => cutSocket(client),
-        signal,
-        pool: sourceOf(options, pool),
-      })
+      return openSession({ client, config, signal, pool: sourceOf(options, pool) })
     },
     close: guarded.close,
   }

@@ -1,5 +1,6 @@
 import { endsWithin } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
+import { cutSocket } from '../client-internals.ts'
 import type { CloseLimit } from '../port.ts'
 import { lockNotAvailable } from '../translate-error.ts'
 import { storeClosed } from './store-closed.ts'
@@ -46,12 +47,10 @@ export const statementMs = 60_000
  * connection) fail with STORE_CLOSED, `close` takes at most 5 seconds, and a single statement 60. It replaces the
  * pool's own `connect`, so that this also applies to Drizzle's calls.
  *
- * @param destroy cuts a client's socket immediately
  * @param answerMs the time limit for a single statement
  */
 export function guardPool<Client extends PooledClient>(
   pool: Pool<Client>,
-  destroy: (client: Client) => void,
   answerMs: number = statementMs,
 ): GuardedPool<Client> {
   const connect = pool.connect.bind(pool) as () => Promise<Client>
@@ -77,7 +76,7 @@ export function guardPool<Client extends PooledClient>(
     if (callback === undefined) return acquire()
     // only `query` calls it this way, for a single statement
     acquire(pool.connectForStatement).then((client) => {
-      boundUse(client, answerMs, () => destroy(client))
+      boundUse(client, answerMs)
       callback(undefined, client, client.release)
     }, callback)
     return undefined
@@ -94,7 +93,7 @@ export function guardPool<Client extends PooledClient>(
     cut = true
     // idle ones have left the count
     if (pool.totalCount) limit?.onCut?.(pool.totalCount)
-    for (const client of sessions.open) destroy(client)
+    for (const client of sessions.open) cutSocket(client)
   }
   return {
     acquire,
@@ -104,23 +103,16 @@ export function guardPool<Client extends PooledClient>(
     get cut() {
       return cut
     },
-    close: (limit = undefined) => {
-      if (closing === undefined) {
-        // set before `close` runs, so that nothing is acquired in the meantime
-        let start: () => void = () => {}
-        closing = new Promise<void>((resolve) => (start = resolve)).then(() => close(limit))
-        start()
-      }
-      return closing
-    },
+    // `closing` is set before `close` runs, so that nothing is acquired in the meantime
+    close: (limit = undefined) => (closing ??= Promise.resolve().then(() => close(limit))),
   }
 }
 
 /**
  * Ends a client that isn't released in time. Whoever waits for its query gets an error that the connection is gone.
  */
-function boundUse(client: PooledClient, answerMs: number, destroy: () => void): void {
-  const timer = setTimeout(destroy, answerMs)
+function boundUse(client: PooledClient, answerMs: number): void {
+  const timer = setTimeout(() => cutSocket(client), answerMs)
   const release = client.release.bind(client)
   client.release = (destroyed) => {
     clearTimeout(timer)

@@ -1,5 +1,5 @@
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import { dropTimeLimits, poolOfOne } from '../client-internals.ts'
+import { cutSocket, dropTimeLimits, poolOfOne } from '../client-internals.ts'
 import { watchOf } from '../pool-watch.ts'
 import type { DirectConnection } from '../port.ts'
 import { translated } from '../run.ts'
@@ -25,8 +25,6 @@ export interface SessionOptions {
   client: SessionClient
   /** What the client was created with. */
   config: object
-  /** Cuts the socket immediately. */
-  destroy: () => void
   signal?: AbortSignal
   /** Called when the session is open. Returns a function that is called when it has ended. */
   watch?: () => () => void
@@ -73,7 +71,7 @@ export async function openSession(options: SessionOptions): Promise<DirectConnec
     async close() {
       // after a lost session, Neon's `end` never resolves
       if (!ending.ended()) await endsWithin(systemClock, farewellMs, client.end())
-      options.destroy()
+      cutSocket(client)
     },
   }
 }
@@ -88,23 +86,17 @@ function watchIfLate<T>(pool: object, answer: Promise<T>): Promise<T> {
   })
 }
 
-async function connect({ client, signal, destroy }: SessionOptions): Promise<void> {
+async function connect({ client, signal }: SessionOptions): Promise<void> {
   const aborted = (): MillraceError =>
     new MillraceError('ABORTED', 'the caller aborted the connection', { cause: signal?.reason })
   if (signal?.aborted) throw aborted()
-  let rejectAborted: (error: MillraceError) => void = () => {}
-  const abort = new Promise<never>((_resolve, reject) => {
-    rejectAborted = reject
-  })
-  const onAbort = (): void => {
-    destroy()
-    rejectAborted(aborted())
-  }
+  let onAbort!: () => void
+  const abort = new Promise<never>((_, reject) => (onAbort = () => reject(aborted())))
   signal?.addEventListener('abort', onAbort, { once: true })
   try {
     await Promise.race([client.connect(), abort])
   } catch (error) {
-    destroy()
+    cutSocket(client)
     throw translateError(error)
   } finally {
     signal?.removeEventListener('abort', onAbort)

@@ -5,7 +5,6 @@ import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { refuseSetting } from '../address/read-address.ts'
 import { batchInTransaction } from '../batch.ts'
-import { cutSocket } from '../client-internals.ts'
 import { connectWatched } from '../pool-watch.ts'
 import type { Db, DrizzlePg, Executor } from '../port.ts'
 import { createSettingsGuard } from '../settings-guard.ts'
@@ -113,7 +112,7 @@ function connectionsFor(
     if (isHyperdrive) pool.on('connect', bypassCache)
     const connect = pool.connect.bind(pool)
     pool.connect = () => connectWatched<PoolClient>(pool, connect)
-    const guarded = guardPool<PoolClient>(pool as never, cutSocket)
+    const guarded = guardPool<PoolClient>(pool as never)
     guardPoolSettings(pool, settingsGuard)
     return {
       pool,
