@@ -2,7 +2,8 @@ import { sql } from 'drizzle-orm'
 import type { SignedRequest } from '../../base/api/delivery.ts'
 import { isOwnFormat } from '../../base/api/webhook-format.ts'
 import type { Ports } from '../../base/ports/ports.ts'
-import { publishTime, type StoredEvent } from '../../events/streams/event.ts'
+import type { StoredEvent } from '../../events/streams/event.ts'
+import { toEvent, type EventRow } from '../../events/streams/read-events.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { ClaimedWebhook } from '../engine/claim/claim.ts'
@@ -63,20 +64,16 @@ async function readSelected(
 ): Promise<StoredEvent> {
   const { isHidden } = await getFate(db, id, offset, reader)
   if (isHidden) throw noRequest("the webhook's types, filter or format leave this event out")
-  const [row] = await runQuery<
-    Pick<StoredEvent, 'type' | 'key' | 'tenant'> & { data: string; headers: string | null; published: string }
-  >(
+  const [row] = await runQuery<EventRow>(
     db,
-    sql`select e.type, e.key, e.tenant, e.data::text as data, e.headers::text as headers,
-        encode(timestamptz_send(e.published_at), 'hex') as published
+    sql`select e."offset"::text as o_offset, e.type as o_type, e.key as o_key, e.tenant as o_tenant,
+        e.data::text as o_data, e.headers::text as o_headers, encode(timestamptz_send(e.published_at), 'hex') as o_published
       from ${db.tables.webhooks} w
       join ${db.tables.events} e on e.stream_id = w.stream_id and e."offset" = ${offset}::bigint
       where w.id = ${id}::text`,
   )
   if (row === undefined) throw noEvent(offset)
-  const { type, key, tenant, data: dataText } = row
-  const headers = JSON.parse(row.headers ?? 'null') as StoredEvent['headers']
-  return { offset, type, key, tenant, dataText, headers, ...publishTime(row.published) }
+  return toEvent(row)
 }
 
 /** Leaves out what the log would hide. The webhook's own `headers` aren't even named, because a portal doesn't show them. */

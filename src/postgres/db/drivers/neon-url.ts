@@ -1,3 +1,5 @@
+import { parseUrl } from '../../../base/errors/parse-url.ts'
+
 /** Databases that were created as Vercel Postgres run on Neon, too. */
 const neonDomain = /\.(neon\.tech|neon\.build|postgres\.vercel-storage\.com)\.?$/i
 /** Databricks runs Neon's software, and names its poolers in the same way. */
@@ -23,7 +25,7 @@ export function isDirectNeonHost(host = ''): boolean {
  * through Neon's pooler (PgBouncer in transaction mode). Any other URL is returned as it is.
  */
 export function directNeonUrl(url: string): string {
-  const { hostname } = parse(url)
+  const hostname = parseUrl(url)?.hostname ?? ''
   return url.replace(hostname, directNeonHost(hostname))
 }
 
@@ -31,12 +33,4 @@ export function directNeonUrl(url: string): string {
 export function directNeonHost(host: string): string {
   // in any other domain, the shorter name could be somebody else's, who would get the password
   return isNeonHost(host) || databricksDomain.test(host) ? host.replace(pooledHost, '$1$2') : host
-}
-
-function parse(url: string): { hostname: string } {
-  try {
-    return new URL(url)
-  } catch {
-    return { hostname: '' }
-  }
 }

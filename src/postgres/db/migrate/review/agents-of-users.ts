@@ -1,12 +1,9 @@
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 const maxLines = 30
 
 /** Subscriptions from the identity provider are only checked against its settings when they are renewed. One line for each stream and kind. */
-export async function reviewAgentsOfUsers({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewAgentsOfUsers: Review = async ({ connection, schema }) => {
   const rows = await connection.query(
     `select s.name, w.tenant is null as for_all, pg_catalog.count(*)::integer as count
       from "${schema}"."webhooks" w join "${schema}"."streams" s on s.id = w.stream_id

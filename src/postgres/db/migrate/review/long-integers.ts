@@ -1,15 +1,12 @@
 import { parseData } from '../../../../base/json/parse-data.ts'
 import { quotedName } from '../../sql-text.ts'
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 /**
  * Names the jobs whose unfinished runs have an integer that now arrives as a string (S9). A step that has it in its name gets
  * another name, and so runs again. It samples large jobs.
  */
-export async function reviewLongIntegers({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewLongIntegers: Review = async ({ connection, schema }) => {
   const inSchema = quotedName(schema)
   const rows = await connection.query(`select q.name, m.data from ${inSchema}.queues q cross join lateral (
       select m.data from (select m.data::text from ${inSchema}.messages m where m.queue_id = q.id limit 10000) m

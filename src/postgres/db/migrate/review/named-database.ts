@@ -1,4 +1,4 @@
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 const move = '`millrace adopt --keep-identity`'
 const rename = '`millrace adopt --environment staging`'
@@ -7,10 +7,7 @@ const rename = '`millrace adopt --environment staging`'
  * A named database only works where it was created or adopted (W7). One that has moved stays the original if somebody has
  * migrated, published, sent or worked in its new place. The migration `named_databases_and_watches` has the same condition.
  */
-export async function reviewNamedDatabase({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewNamedDatabase: Review = async ({ connection, schema }) => {
   const identity = `"${schema}"."database_identity"()`
   const rows = await connection.query(
     `select i.environment as name, i.database_identity <> ${identity} as moved,

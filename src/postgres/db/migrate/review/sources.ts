@@ -1,12 +1,9 @@
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 const maxNamed = 5
 
 /** A customer's source doesn't start the jobs of a declared source (I4). One line for each declared source that has such neighbours. */
-export async function reviewSources({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewSources: Review = async ({ connection, schema }) => {
   const rows = await connection.query(
     `select own.name, own.stream, pg_catalog.count(*)::integer as count,
         pg_catalog.array_to_string((pg_catalog.array_agg(stored.name order by stored.name))[:${maxNamed}], ', ') as names

@@ -1,10 +1,7 @@
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 /** Streams with a limit that begin to keep unread events (U2). Millrace's own only count if somebody has set their retention. */
-export async function reviewUnreadEvents({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewUnreadEvents: Review = async ({ connection, schema }) => {
   const rows = await connection.query(
     `select s.name from "${schema}"."streams" s
       where not s.keep_unread and coalesce(s.retain_age_ms, s.retain_count) is not null

@@ -1,10 +1,7 @@
-import type { Migrator } from '../apply.ts'
+import type { Review } from './review.ts'
 
 /** Webhooks without a tenant on streams that have tenants. They keep all events, and `doctor` asks for `allTenants`. */
-export async function reviewWebhooksForAll({
-  connection,
-  schema,
-}: Pick<Migrator, 'connection' | 'schema'>): Promise<string[]> {
+export const reviewWebhooksForAll: Review = async ({ connection, schema }) => {
   // `used` steps through the index events_tenant, with one look-up for each tenant and stream
   const rows = await connection.query(
     `with recursive used (tenant, stream_id) as (
