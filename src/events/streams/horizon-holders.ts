@@ -1,5 +1,4 @@
 import { sql } from 'drizzle-orm'
-import { toNumber } from '../../postgres/db/decode.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 
@@ -37,7 +36,7 @@ export interface LockHolder extends HorizonHolder {
  * @param stream only list those of this stream; default: all streams
  */
 export async function listHorizonHolders(on: Executor, stream?: string): Promise<LockHolder[]> {
-  const rows = await runQuery<HolderRow>(
+  const rows = await runQuery<{ holder: string }>(
     on,
     sql`with locks as materialized (
         select l.locktype, l.classid, l.objsubid, l.pid, l.virtualtransaction, l.transactionid,
@@ -60,9 +59,11 @@ export async function listHorizonHolders(on: Executor, stream?: string): Promise
         from pg_catalog.pg_prepared_xacts p
         join locks l on l.locktype = 'transactionid' and l.pid is null and l.transactionid = p.transaction
       )
-      select s.name as stream, h.pid, p.gid as prepared,
-        round(extract(epoch from clock_timestamp() - coalesce(a.xact_start, p.prepared)) * 1000.0)::bigint::text as age_ms,
-        a.application_name as application, coalesce(a.usename, p.owner)::text as "user", a.state, a.query, h.ignored
+      select json_build_object('stream', s.name, 'pid', h.pid, 'prepared', p.gid,
+        'ageMs', coalesce(round(extract(epoch from clock_timestamp() - coalesce(a.xact_start, p.prepared)) * 1000.0)::bigint, 0),
+        'application', coalesce(a.application_name, ''), 'user', coalesce(a.usename, p.owner, ''),
+        'state', coalesce(a.state, case when p.gid is null then 'unknown' else 'prepared' end),
+        'query', coalesce(a.query, ''), 'ignored', h.ignored)::text as holder
       from held h
       join ${on.tables.streams} s on ${qualified(on, 'stream_lock_key')}(s.id)::oid = h.classid
       left join pg_catalog.pg_stat_activity a on a.pid = h.pid
@@ -70,31 +71,5 @@ export async function listHorizonHolders(on: Executor, stream?: string): Promise
       where ${stream === undefined ? sql`true` : sql`s.name = ${stream}::text`}
       order by coalesce(a.xact_start, p.prepared), s.name`,
   )
-  return rows.map(toHolder)
-}
-
-interface HolderRow {
-  stream: string
-  pid: number | null
-  prepared: string | null
-  age_ms: string | null
-  application: string | null
-  user: string | null
-  state: string | null
-  query: string | null
-  ignored: boolean
-}
-
-function toHolder(row: HolderRow): LockHolder {
-  return {
-    stream: row.stream,
-    pid: row.pid,
-    prepared: row.prepared,
-    ageMs: toNumber(row.age_ms ?? 0),
-    application: row.application ?? '',
-    user: row.user ?? '',
-    state: row.state ?? (row.prepared === null ? 'unknown' : 'prepared'),
-    query: row.query ?? '',
-    ignored: row.ignored,
-  }
+  return rows.map(({ holder }) => JSON.parse(holder) as LockHolder)
 }
