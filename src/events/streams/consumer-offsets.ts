@@ -127,14 +127,10 @@ export async function deleteConsumer(db: Db, id: ConsumerId, options: TxOption =
   const on = executorFor(db, options)
   assertConsumer(id)
   const { offsets, readerStates } = on.tables
-  const rows = await retryWhileLocked(
-    on,
-    options,
-    { stream: id.stream, consumer: id.consumer, tenant: id.tenant },
-    (timeoutMs) =>
-      runQuery(
-        on,
-        sql`with deleted as (
+  const rows = await retryWhileLocked(on, options, subjectOf(id), (timeoutMs) =>
+    runQuery(
+      on,
+      sql`with deleted as (
             delete from ${offsets} o
             where ${isRowOf(on, id)} and ${lockTimeout(timeoutMs)} and ${mayWrite(on, id)}
             returning o.stream_id
@@ -145,7 +141,7 @@ export async function deleteConsumer(db: Db, id: ConsumerId, options: TxOption =
             where ${isStateOf(on, id)} and exists (select from deleted)
           )
           select ${qualified(on, 'wake_stream')}(d.stream_id)::text from deleted d`,
-      ),
+    ),
   )
   return rows.length > 0
 }
@@ -168,17 +164,13 @@ export async function saveOffset(
   assertConsumer(id)
   assertInteger(offset, 'offset', 0)
   assertInteger(from, 'from', 0)
-  const [row] = await retryWhileLocked(
-    on,
-    options,
-    { stream: id.stream, consumer: id.consumer, tenant: id.tenant },
-    (timeoutMs) =>
-      runQuery<{ saved: string; batches: string | null }>(
-        on,
-        sql`select ${qualified(on, 'save_offset_from')}((select s.id from ${on.tables.streams} s where ${isStreamOf(on, id)}),
+  const [row] = await retryWhileLocked(on, options, subjectOf(id), (timeoutMs) =>
+    runQuery<{ saved: string; batches: string | null }>(
+      on,
+      sql`select ${qualified(on, 'save_offset_from')}((select s.id from ${on.tables.streams} s where ${isStreamOf(on, id)}),
             ${id.tenant ?? ''}::text, ${id.consumer}::text, ${from}::bigint, ${offset}::bigint)::text as saved, ${batchesOf(on, id)}
           where ${lockTimeout(timeoutMs)} and ${mayWrite(on, id)}`,
-      ),
+    ),
   )
   if (row!.batches !== null) await options.onManaged?.()
   return toNumber(row!.saved)
@@ -239,14 +231,10 @@ async function writeOffset(
   const change = direction === 'forward' ? forward(guard) : anywhere
   const seekId = guard === undefined ? sql`null` : sql`o.seek_id`
   const wake = direction === 'forward' ? sql`` : sql`, ${qualified(on, 'wake_stream')}(o.stream_id)::text`
-  const [row] = await retryWhileLocked(
-    on,
-    options,
-    { stream: id.stream, consumer: id.consumer, tenant: id.tenant },
-    (timeoutMs) =>
-      runQuery<{ last: string; saved: string | null; seek_id: string | null; batches: string | null }>(
-        on,
-        sql`with target as (
+  const [row] = await retryWhileLocked(on, options, subjectOf(id), (timeoutMs) =>
+    runQuery<{ last: string; saved: string | null; seek_id: string | null; batches: string | null }>(
+      on,
+      sql`with target as (
         select s.id, ${qualified(on, 'last_offset')}() as last from ${on.tables.streams} s
         where ${isStreamOf(on, id)} and ${lockTimeout(timeoutMs)}
       ), saved as (
@@ -257,7 +245,7 @@ async function writeOffset(
         returning o."offset", ${seekId}::text as seek_id${wake}
       )
       select t.last::text, s."offset"::text as saved, s.seek_id, ${batchesOf(on, id)} from target t left join saved s on true`,
-      ),
+    ),
   )
   if (row === undefined) throw new MillraceError('NOT_FOUND', `there is no stream "${id.stream}"`)
   guard?.notice(row.seek_id)
@@ -268,6 +256,11 @@ async function writeOffset(
     `offset ${offset} is beyond ${row.last}, the last one of this database`,
     { details: { field: 'offset', last: toNumber(row.last) } },
   )
+}
+
+/** The same for all writes that need the consumer's row. */
+function subjectOf({ stream, consumer, tenant }: ConsumerId): Record<string, unknown> {
+  return { stream, consumer, tenant }
 }
 
 /** How a save changes the row `o`. */

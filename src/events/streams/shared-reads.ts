@@ -1,6 +1,6 @@
 import type { Db } from '../../postgres/db/port.ts'
 import type { Clock } from '../../base/ports/ports.ts'
-import { sleep } from '../../base/ports/sleep.ts'
+import { endsWithin } from '../../base/ports/deadline.ts'
 import {
   defaultPageEvents,
   maxPageEvents,
@@ -14,7 +14,7 @@ import { typeMatcher } from './type-filter.ts'
 const nearOffsets = 1000
 /** A page stays in memory until its client has read it, so pages with large events are short. */
 const maxBytes = 128 * 1024
-/** If a read takes longer than this, the next one starts on another connection. */
+/** If a read takes longer than this, its connection may be dead, and the next one starts on another. */
 const patienceMs = 8_000
 
 interface Waiting {
@@ -42,7 +42,7 @@ export function createSharedReads(db: Db, clock: Clock): ReadStream {
       const near = all.filter(({ range }) => newest - range.after <= nearOffsets)
       for (const alone of near.length === 1 ? all : all.filter((one) => !near.includes(one)))
         alone.resolve(readAlone(db, stream, alone.range))
-      if (near.length > 1) await answered(clock, readTogether(db, stream, near))
+      if (near.length > 1) await endsWithin(clock, patienceMs, readTogether(db, stream, near))
     }
     queues.delete(key)
   }
@@ -61,14 +61,6 @@ export function createSharedReads(db: Db, clock: Clock): ReadStream {
 /** Reads a page for one reader, as short as a shared one. */
 export function readAlone(db: Db, stream: string, range: ReadRange): Promise<EventPage> {
   return readEvents(db, stream, range, { maxBytes }).then(shortened)
-}
-
-/** Resolves with the answer, or after a while without one, because the connection may be dead. */
-async function answered(clock: Clock, reading: Promise<unknown>): Promise<void> {
-  const done = new AbortController()
-  const end = (): void => done.abort()
-  reading.then(end, end)
-  await sleep(clock, patienceMs, done.signal)
 }
 
 /** One read for all of these readers. */

@@ -68,10 +68,6 @@ export type ReadEventOf<Events extends EventMap> = {
   }
 }[keyof Events & string]
 
-/**
- * The fields of events to publish, including those that only read events have, so that you can publish those again.
- */
-
 /** A page of decoded events. */
 export interface PageOf<Events extends EventMap> {
   events: ReadEventOf<Events>[]

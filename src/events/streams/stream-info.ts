@@ -74,7 +74,7 @@ export async function listStreams(
   assertInteger(limit, 'limit', 1, mediumPage.max)
   const rows = await runQuery<{ name: string; info: string }>(
     db,
-    sql`select s.name, ${summaryJson(db)}::text as info from (
+    sql`select s.name, json_build_object(${summaryPairs(db)})::text as info from (
         select * from ${db.tables.streams} t
         where t.name collate "C" > ${cursor}::text collate "C" and starts_with(t.name, ${prefix}::text)
         order by t.name collate "C" limit ${limit + 1}::integer
@@ -84,10 +84,6 @@ export async function listStreams(
   )
   const { page, next } = pageOf(rows, limit, ({ name }) => name)
   return { streams: page.map(({ info }) => JSON.parse(info) as StreamList['streams'][number]), next }
-}
-
-function summaryJson(on: Executor): SQL {
-  return sql`json_build_object(${summaryPairs(on)})`
 }
 
 function infoJson(on: Executor): SQL {
