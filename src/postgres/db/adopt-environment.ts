@@ -262,16 +262,12 @@ async function returnMessages(tx: Executor): Promise<number> {
 
 /** The rows stay, so that fences keep increasing. */
 async function freeLocks(tx: Executor): Promise<number> {
-  const [row] = await runQuery<{ freed: string }>(
+  const freed = await runQuery(
     tx,
-    sql`with freed as (
-        update ${tx.tables.locks} l set token = null, until = clock_timestamp()
-        where l.token is not null and l.until > clock_timestamp()
-        returning 1
-      )
-      select count(*)::text as freed from freed`,
+    sql`update ${tx.tables.locks} l set token = null, until = clock_timestamp()
+      where l.token is not null and l.until > clock_timestamp() returning 1 as freed`,
   )
-  return toNumber(row?.freed)
+  return freed.length
 }
 
 /** Sent at commit: everyone who waits in this database checks for work again. */

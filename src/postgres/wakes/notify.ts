@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import { executorFor, type Executor, type TxOption } from '../db/port.ts'
 import { runQuery } from '../db/run.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
-import { byteLengthOf } from '../../base/errors/text.ts'
+import { isLongerThan } from '../../base/errors/text.ts'
 import { assertChannelName } from './channel-name.ts'
 
 /** Postgres rejects payloads of 8000 bytes or more (BLCKSZ - NAMEDATALEN - 128). */
@@ -33,9 +33,7 @@ export async function notify(
 
 function assertPayload(payload: string): void {
   if (typeof payload !== 'string') throw invalidInput('payload', 'must be a string')
-  // every UTF-16 unit takes at least one byte, so a huge text can be rejected without encoding it
-  const bytes = payload.length > maxPayloadBytes ? payload.length : byteLengthOf(payload)
-  if (bytes > maxPayloadBytes) {
+  if (isLongerThan(payload, maxPayloadBytes)) {
     throw new MillraceError('PAYLOAD_TOO_LARGE', `a notification can have up to ${maxPayloadBytes} bytes`, {
       details: { field: 'payload', limit: maxPayloadBytes },
     })
