@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull } from 'drizzle-orm'
 import { bigint, boolean, index, integer, primaryKey, text, uniqueIndex } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { verbatimJson } from './column-types.ts'
@@ -56,12 +56,8 @@ export function fanOutTables(schema: PgSchema) {
     },
     (t) => [
       primaryKey({ columns: [t.fanOutId, t.index] }),
-      index('fan_out_children_child')
-        .on(t.childId)
-        .where(sql`${t.childId} is not null`),
-      index('fan_out_children_state')
-        .on(t.state, t.fanOutId, t.index)
-        .where(sql`${t.state} is not null`),
+      index('fan_out_children_child').on(t.childId).where(isNotNull(t.childId)),
+      index('fan_out_children_state').on(t.state, t.fanOutId, t.index).where(isNotNull(t.state)),
     ],
   )
 

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, primaryKey, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
@@ -42,9 +42,7 @@ export function formatLogTables(schema: PgSchema, { webhooks }: ReturnType<typeo
       index('sent_requests_at')
         .on(t.atOnce, t.at)
         .where(sql`${t.attempt} > 0`),
-      index('sent_requests_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
+      index('sent_requests_tenant').on(t.tenant).where(isNotNull(t.tenant)),
     ],
   )
 
@@ -59,9 +57,7 @@ export function formatLogTables(schema: PgSchema, { webhooks }: ReturnType<typeo
     (t) => [
       primaryKey({ columns: [t.webhookId, t.offset] }),
       // likewise
-      index('skipped_events_stream')
-        .on(t.streamId, t.offset)
-        .where(sql`${t.streamId} is not null`),
+      index('skipped_events_stream').on(t.streamId, t.offset).where(isNotNull(t.streamId)),
     ],
   )
 

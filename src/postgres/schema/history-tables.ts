@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, index, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 
@@ -20,9 +20,7 @@ export function historyTables(schema: PgSchema) {
       newUrl: text('new_url'),
     },
     (t) => [
-      index('webhook_changes_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
+      index('webhook_changes_tenant').on(t.tenant).where(isNotNull(t.tenant)),
       index('webhook_changes_webhook')
         .on(t.webhookId, t.offset)
         .where(sql`${t.tenant} is null`),

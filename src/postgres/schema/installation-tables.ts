@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, writtenAt } from './column-types.ts'
@@ -90,11 +90,7 @@ export function installationTables(schema: PgSchema) {
       revision: integer('revision'),
       createdAt: writtenAt('created_at'),
     },
-    (t) => [
-      index('api_keys_tenant')
-        .on(t.tenant, t.id)
-        .where(sql`${t.tenant} is not null`),
-    ],
+    (t) => [index('api_keys_tenant').on(t.tenant, t.id).where(isNotNull(t.tenant))],
   )
 
   /** The times of the wakes that apps without a process have scheduled in their platform's queue. */

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, jsonb, primaryKey, text, unique } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, writtenAt } from './column-types.ts'
@@ -29,9 +29,7 @@ export function jobTables(schema: PgSchema) {
       index('deployments_current')
         .on(t.app)
         .where(sql`${t.state} = 'current'`),
-      index('deployments_alone')
-        .on(t.app)
-        .where(sql`${t.aloneSince} is not null`),
+      index('deployments_alone').on(t.app).where(isNotNull(t.aloneSince)),
     ],
   )
 

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import {
   bigint,
   boolean,
@@ -93,9 +93,7 @@ export function queueTables(schema: PgSchema) {
     (t) => [
       check('queues_retain_finished', sql`${t.retainFinishedMs} > 0`),
       check('queues_target', sql`(${t.targetUrl} is null) = (${t.targetSecret} is null)`),
-      index('queues_target_url')
-        .on(t.id)
-        .where(sql`${t.targetUrl} is not null`),
+      index('queues_target_url').on(t.id).where(isNotNull(t.targetUrl)),
     ],
   )
 
@@ -208,9 +206,7 @@ export function queueTables(schema: PgSchema) {
       index('messages_counted')
         .on(t.queueId, t.dueAt, t.id)
         .where(sql`${t.counted} and ${t.state} = 'leased'`),
-      index('messages_stamp')
-        .on(t.queueId, t.stamp)
-        .where(sql`${t.stamp} is not null`),
+      index('messages_stamp').on(t.queueId, t.stamp).where(isNotNull(t.stamp)),
       index('messages_deadline')
         .on(sql`coalesce(${t.finishBy}, ${t.startBy})`)
         .where(sql`coalesce(${t.finishBy}, ${t.startBy}) is not null`),

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, customType, index, integer, primaryKey, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
@@ -48,9 +48,7 @@ export function readerTables(schema: PgSchema) {
     },
     (t) => [
       primaryKey({ columns: [t.streamId, t.kind, t.tenant, t.name] }),
-      index('reader_states_holding')
-        .on(t.streamId, t.heldBytes)
-        .where(sql`${t.holdsFrom} is not null`),
+      index('reader_states_holding').on(t.streamId, t.heldBytes).where(isNotNull(t.holdsFrom)),
       index('reader_states_missed')
         .on(t.streamId, t.missedAt)
         .where(sql`${t.missedAt} is not null and (${t.kind} <> 'consumer' or ${t.tenant} = '')`),

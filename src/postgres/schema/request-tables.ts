@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull } from 'drizzle-orm'
 import { index, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
@@ -20,9 +20,7 @@ export function requestTables(schema: PgSchema) {
     },
     (t) => [
       index('receipts_expires').on(t.expiresAt),
-      index('receipts_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
+      index('receipts_tenant').on(t.tenant).where(isNotNull(t.tenant)),
     ],
   )
 

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, primaryKey, text, uniqueIndex, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson } from './column-types.ts'
@@ -40,18 +40,10 @@ export function runTables(schema: PgSchema) {
       worker: text('worker'),
     },
     (t) => [
-      index('runs_ended')
-        .on(t.queueId, t.state, t.endedAt, t.id)
-        .where(sql`${t.endedAt} is not null`),
-      index('runs_key')
-        .on(t.queueId, t.key, t.id)
-        .where(sql`${t.key} is not null`),
-      index('runs_dedupe_key')
-        .on(t.queueId, t.dedupeKey, t.id)
-        .where(sql`${t.dedupeKey} is not null`),
-      index('runs_tenant')
-        .on(t.tenant, t.id)
-        .where(sql`${t.tenant} is not null`),
+      index('runs_ended').on(t.queueId, t.state, t.endedAt, t.id).where(isNotNull(t.endedAt)),
+      index('runs_key').on(t.queueId, t.key, t.id).where(isNotNull(t.key)),
+      index('runs_dedupe_key').on(t.queueId, t.dedupeKey, t.id).where(isNotNull(t.dedupeKey)),
+      index('runs_tenant').on(t.tenant, t.id).where(isNotNull(t.tenant)),
       index('runs_unfinished')
         .on(t.tenant, t.queueId, t.id)
         .where(sql`${t.tenant} is not null and ${t.state} is null`),
@@ -107,15 +99,11 @@ export function runTables(schema: PgSchema) {
     },
     (t) => [
       primaryKey({ columns: [t.runId, t.name, t.kind] }),
-      uniqueIndex('steps_ended')
-        .on(t.runId, t.position)
-        .where(sql`${t.position} is not null`),
+      uniqueIndex('steps_ended').on(t.runId, t.position).where(isNotNull(t.position)),
       index('steps_open')
         .on(t.runId, t.dueAt)
         .where(sql`${t.position} is null`),
-      index('steps_child')
-        .on(t.childId)
-        .where(sql`${t.childId} is not null`),
+      index('steps_child').on(t.childId).where(isNotNull(t.childId)),
     ],
   )
 

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson, writtenAt } from './column-types.ts'
@@ -49,12 +49,8 @@ export function scheduleTables(schema: PgSchema) {
       index('schedules_due')
         .on(sql`greatest(${t.nextAt}, ${t.retryAt})`)
         .where(sql`not ${t.paused} and ${t.nextAt} is not null`),
-      index('schedules_of_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
-      index('schedules_held')
-        .on(t.target)
-        .where(sql`${t.heldAt} is not null`),
+      index('schedules_of_tenant').on(t.tenant).where(isNotNull(t.tenant)),
+      index('schedules_held').on(t.target).where(isNotNull(t.heldAt)),
       check('schedules_timing', sql`(${t.cron} is null) <> (${t.everyMs} is null)`),
       check('schedules_type', sql`${t.type} is not null or ${t.targetKind} = 'queue'`),
       check('schedules_time_zone', sql`(${t.cron} is null) = (${t.timeZone} is null)`),

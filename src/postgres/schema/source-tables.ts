@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, index, primaryKey, text, uuid, type PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson } from './column-types.ts'
 
@@ -21,9 +21,7 @@ export function sourceTables(schema: PgSchema) {
     },
     (t) => [
       index('sources_order').on(sql`${t.name} collate "C"`),
-      index('sources_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
+      index('sources_tenant').on(t.tenant).where(isNotNull(t.tenant)),
     ],
   )
 

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, check, index, integer, jsonb, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson, writtenAt } from './column-types.ts'
@@ -93,9 +93,7 @@ export function streamTables(schema: PgSchema) {
       primaryKey({ columns: [t.streamId, t.offset] }),
       // lets a customer's webhooks and readers skip the events of others. The tenant comes first, because erasing a
       // tenant finds all of its events with this index, too
-      index('events_tenant')
-        .on(t.tenant, t.streamId, t.offset)
-        .where(sql`${t.tenant} is not null`),
+      index('events_tenant').on(t.tenant, t.streamId, t.offset).where(isNotNull(t.tenant)),
     ],
   )
 
@@ -143,9 +141,7 @@ export function streamTables(schema: PgSchema) {
       primaryKey({ columns: [t.streamId, t.key] }),
       // finds the few expired keys among the many of a day
       index('publish_keys_expires').on(t.expiresAt),
-      index('publish_keys_tenant')
-        .on(t.tenant)
-        .where(sql`${t.tenant} is not null`),
+      index('publish_keys_tenant').on(t.tenant).where(isNotNull(t.tenant)),
     ],
   )
 

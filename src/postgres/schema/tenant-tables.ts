@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { isNotNull, sql } from 'drizzle-orm'
 import { bigint, boolean, index, integer, primaryKey, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, writtenAt } from './column-types.ts'
@@ -32,9 +32,7 @@ export function tenantTables(schema: PgSchema) {
     // lists are sorted like this, whatever the database's collation
     (t) => [
       index('tenants_order').on(sql`${t.name} collate "C"`),
-      index('tenants_erasing')
-        .on(t.erasingSince)
-        .where(sql`${t.erasingSince} is not null`),
+      index('tenants_erasing').on(t.erasingSince).where(isNotNull(t.erasingSince)),
     ],
   )
 
