@@ -13,7 +13,7 @@ const url =
 
 export default defineConfig({
   dialect: 'postgresql',
-  schema: './src/postgres/schema/default-tables.ts',
+  schema: './scripts/default-tables.cjs',
   out: './drizzle',
   schemaFilter: ['millrace'],
   // Drizzle skips what is older than its last record, so in an app's table, ours would hide the app's migrations

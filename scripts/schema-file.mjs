@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { generateDrizzleJson, generateMigration } from 'drizzle-kit/api'
-import { tsImport } from 'tsx/esm/api'
+import { require } from 'tsx/cjs/api'
 import { readSources } from './sql-sources.mjs'
 
 const header = `-- Millrace's tables, functions and view, as this version's migrations leave them.
@@ -31,7 +31,7 @@ export async function writeSchemaFile() {
 
 /** @returns {Promise<string>} */
 async function schemaText() {
-  const tables = await tsImport('../src/postgres/schema/default-tables.ts', import.meta.url)
+  const tables = require('./default-tables.cjs', import.meta.url)
   const statements = await generateMigration(generateDrizzleJson({}), generateDrizzleJson(tables))
   const sources = [...readSources(folder)]
   /** @type {(paths: RegExp) => string[]} */

@@ -1,6 +1,6 @@
 import { is } from 'drizzle-orm'
 import { getTableConfig, PgTable } from 'drizzle-orm/pg-core'
-import * as tables from '../../../../src/postgres/schema/default-tables.ts'
+import { defineTables } from '../../../../src/postgres/schema/tables.ts'
 
 const ofTenant = (table: string): string => `select id from millrace.${table} where tenant = 'troubled'`
 const queues = `select id from millrace.queues where name ~ 'troubled'`
@@ -25,9 +25,10 @@ const otherOwners: Record<string, Record<string, string>> = {
 
 /** For each table that can have rows of the troubled customer, a condition that finds them under the alias `r`. */
 export const ownedRows: ReadonlyMap<string, string> = new Map(
-  Object.values(tables)
+  Object.values(defineTables())
     .filter((table) => is(table, PgTable))
     .map((table) => getTableConfig(table))
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
     .flatMap(({ name, columns }): [string, string][] => {
       const values = otherOwners[name] ?? owners
       const tests = columns
