@@ -16,12 +16,9 @@ export const guestAdvice =
  * statement that does the work, so it needs no round trip, and it is evaluated once per statement. The rule is in
  * the SQL function of the same name. If the installation row is missing, the condition is false.
  */
-export function belongsToEnvironment(
-  on: Executor,
-  environment: string | null = on.environment,
-): SQL<boolean> {
+export function belongsToEnvironment(on: Executor): SQL<boolean> {
   return sql`coalesce((
-    select ${qualified(on, 'belongs_to_environment')}(i.environment, i.database_identity, ${environment}::text)
+    select ${qualified(on, 'belongs_to_environment')}(i.environment, i.database_identity, ${on.environment}::text)
     from ${on.tables.installation} i), false)`
 }
 
