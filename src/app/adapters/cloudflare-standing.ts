@@ -1,6 +1,7 @@
 import { hasObjects, type ObjectState } from '../../runtime/edge/objects/namespace.ts'
 import { wakeQueueOf } from '../../runtime/edge/wake-queue.ts'
 import { parseUrl } from '../../base/errors/parse-url.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { runsOffCloudflare } from '../../base/ports/off-cloudflare.ts'
 import type { Standing } from '../../work/jobs/deployment.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
@@ -60,9 +61,5 @@ export function isLocal({ url, headers }: Request): boolean {
 
 /** Wrangler and Vite replace this expression. Otherwise, a Worker may have no `process`. */
 function isDevelopmentBuild(): boolean {
-  try {
-    return process.env.NODE_ENV === 'development'
-  } catch {
-    return false
-  }
+  return unlessThrown(() => process.env.NODE_ENV) === 'development'
 }

@@ -1,6 +1,7 @@
 import { canonicalJson } from '../../base/json/canonical-json.ts'
 import type { SharedLimit } from '../../work/jobs/shared-limits.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import { isOnCloudflare } from '../../runtime/edge/limits.ts'
@@ -151,11 +152,7 @@ function isOtherBundle(site: CallSite | undefined, before: readonly CallSite[]):
 
 /** A Worker is one file, and Next.js puts several layers of a route into one. It replaces this expression. */
 function mayShareFile(): boolean {
-  try {
-    return isOnCloudflare() || Boolean(process.env.NEXT_RUNTIME)
-  } catch {
-    return false
-  }
+  return isOnCloudflare() || Boolean(unlessThrown(() => process.env.NEXT_RUNTIME))
 }
 
 /** Until its first invocation, a Worker's clock shows 0. */

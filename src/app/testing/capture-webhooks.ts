@@ -1,4 +1,5 @@
 import { describeError } from '../../base/errors/describe-error.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { parseData } from '../../base/json/parse-data.ts'
 import { keptHeaders } from '../../webhooks/sending/answer-headers.ts'
 import type { SendAnswer, Sender } from '../../webhooks/sending/sender.ts'
@@ -36,7 +37,8 @@ export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond 
     async send({ url, headers, body: sent }) {
       const body = typeof sent === 'string' ? sent : new TextDecoder().decode(sent)
       if (headers['webhook-id'] === undefined && body.startsWith('grant_type=')) return token
-      const attempt: DeliveredWebhook = { url, headers, body, payload: payloadOf(body), status: null }
+      const payload = unlessThrown(() => parseData(body))
+      const attempt: DeliveredWebhook = { url, headers, body, payload, status: null }
       delivered.push(attempt)
       try {
         const answer = await respond(attempt)
@@ -61,13 +63,5 @@ export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond 
       }
     },
     async close() {},
-  }
-}
-
-function payloadOf(body: string): unknown {
-  try {
-    return parseData(body)
-  } catch {
-    return undefined
   }
 }

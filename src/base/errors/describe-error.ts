@@ -1,5 +1,7 @@
 import { isMillraceError } from './millrace-error.ts'
 import { holdsValues, withoutValues } from './query-values.ts'
+import { shortened } from './text.ts'
+import { unlessThrown } from './unless-thrown.ts'
 
 /** Used if the thrown value can't be described. */
 const nameless = 'something was thrown that cannot be described'
@@ -50,21 +52,18 @@ export function describeWithCauses(error: unknown, options: { withName?: boolean
 /** The error, its causes and the members of an `AggregateError`, each once. */
 function chainOf(error: unknown): unknown[] {
   const chain = new Set([error])
-  for (const link of chain) for (const cause of causesOf(link)) if (chain.size < maxErrors) chain.add(cause)
+  for (const link of chain)
+    for (const cause of unlessThrown(() => causesOf(link)) ?? []) if (chain.size < maxErrors) chain.add(cause)
   return [...chain]
 }
 
 function causesOf(error: unknown): unknown[] {
-  try {
-    // Millrace's errors already tell their cause, without the parameters of statements
-    if (isMillraceError(error) || messageOf(error) === undefined) return []
-    const { cause, errors } = error as { cause?: unknown; errors?: unknown }
-    const members: unknown[] =
-      Array.isArray(errors) && !holdsValues(error, 'errors') ? errors.slice(0, maxErrors) : []
-    return [cause, ...members].filter((link) => link !== undefined && link !== null)
-  } catch {
-    return []
-  }
+  // Millrace's errors already tell their cause, without the parameters of statements
+  if (isMillraceError(error) || messageOf(error) === undefined) return []
+  const { cause, errors } = error as { cause?: unknown; errors?: unknown }
+  const members: unknown[] =
+    Array.isArray(errors) && !holdsValues(error, 'errors') ? errors.slice(0, maxErrors) : []
+  return [cause, ...members].filter((link) => link !== undefined && link !== null)
 }
 
 function describeLink(error: unknown, options: { withName?: boolean }): string {
@@ -96,10 +95,6 @@ function describeObject(value: object): string {
 function messageOf(error: unknown): string | undefined {
   const message = (error as { message?: unknown } | null | undefined)?.message
   return typeof message === 'string' ? message : undefined
-}
-
-function shortened(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 1)}…` : text
 }
 
 /** Returns what `describe` returns, or a fixed text if it throws. */

@@ -3,6 +3,16 @@ export function cutText(text: string, length: number): string {
   return text.slice(0, length).replace(/[\ud800-\udbff]$/, '')
 }
 
+/** A text of at most this length, which ends with `…` if it was cut. */
+export function shortened(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text
+}
+
+/** Replaces the characters that Postgres can't store. */
+export function storable(text: string): string {
+  return text.toWellFormed().replaceAll('\0', '\u{fffd}')
+}
+
 /** Whether a name is `.` or `..`. Every URL parser removes these from a path, however they are encoded. */
 export function isDots(name: string): boolean {
   return name === '.' || name === '..'

@@ -1,4 +1,5 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { startDeadline } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { formatRing, type Ring } from './ring.ts'
@@ -95,10 +96,6 @@ export function doorbellUrl(url: string): string {
 }
 
 function modeIn(answer: string): string | null {
-  try {
-    const { mode } = JSON.parse(answer) as { mode?: unknown }
-    return typeof mode === 'string' && /^[a-z]{1,20}$/.test(mode) ? mode : null
-  } catch {
-    return null
-  }
+  const mode = unlessThrown((): unknown => JSON.parse(answer).mode)
+  return typeof mode === 'string' && /^[a-z]{1,20}$/.test(mode) ? mode : null
 }

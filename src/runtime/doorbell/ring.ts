@@ -1,3 +1,5 @@
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
+
 /**
  * The content of a ring: the streams that may have new events. It is only a hint: the forwarder checks the tables.
  */
@@ -20,19 +22,11 @@ export function formatRing({ streamIds }: Ring): string {
 /** Parses a body; null when it is invalid. */
 export function parseRing(body: string): Ring | null {
   if (body === '') return { streamIds: 'all' }
-  const ids = readJson(body)?.streamIds
+  const ids = unlessThrown((): unknown => JSON.parse(body).streamIds)
   if (!Array.isArray(ids) || ids.length === 0 || ids.length > mostStreams) return null
   return ids.every(isStreamId) ? { streamIds: ids } : null
 }
 
 function isStreamId(id: unknown): id is number {
   return Number.isSafeInteger(id) && (id as number) > 0
-}
-
-function readJson(text: string): { streamIds?: unknown } | null {
-  try {
-    return JSON.parse(text) as { streamIds?: unknown } | null
-  } catch {
-    return null
-  }
 }

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 
 /** The file with the addresses of running development servers, in the data folder. */
 const urlFile = 'url'
@@ -23,11 +24,8 @@ export function readLocalUrl(dataDir: string): string | null {
 }
 
 function readUrls(dataDir: string): string[] {
-  try {
-    return readFileSync(join(dataDir, urlFile), 'utf8').split('\n').filter(Boolean)
-  } catch {
-    return []
-  }
+  const text = unlessThrown(() => readFileSync(join(dataDir, urlFile), 'utf8')) ?? ''
+  return text.split('\n').filter(Boolean)
 }
 
 function writeUrls(dataDir: string, urls: readonly string[]): void {

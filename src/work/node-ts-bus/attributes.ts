@@ -1,5 +1,7 @@
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { isObject } from '../../base/json/is-object.ts'
 import { failureHeader } from './failure.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 
 /** The attributes of a bus message, as every version of the bus has them. */
 export interface BusAttributes {
@@ -40,11 +42,6 @@ export function decodeAttributes(headers: Record<string, string> | null): BusAtt
 /** If a header of that name has other content, it came from outside, and becomes an ordinary attribute. */
 function decodeMap(name: string, text: string | undefined): AttributeMap {
   if (text === undefined) return {}
-  try {
-    const map: unknown = JSON.parse(text)
-    if (typeof map === 'object' && map !== null && !Array.isArray(map)) return map as AttributeMap
-  } catch {
-    // not JSON
-  }
-  return { [name]: text }
+  const map = unlessThrown((): unknown => JSON.parse(text))
+  return isObject(map) ? (map as AttributeMap) : { [name]: text }
 }

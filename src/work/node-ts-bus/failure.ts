@@ -4,6 +4,7 @@ import { toNumbers } from '../../postgres/db/decode.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { describeSafely, describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
+import { storable } from '../../base/errors/text.ts'
 import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 
@@ -67,7 +68,7 @@ export function buryMessage(
   message: ClaimedMessage,
   burial: Burial,
 ): Promise<boolean> {
-  const reason = clean(burial.reason)
+  const reason = storable(burial.reason.slice(0, maxReasonLength))
   return withEscapes((escape) => bury(db, queue, message, { ...burial, reason: escape.text(reason) }))
 }
 
@@ -103,9 +104,4 @@ async function bury(db: Db, queue: string, message: ClaimedMessage, burial: Buri
 export function failureOf(headers: Record<string, string> | null): BusFailure | undefined {
   const text = headers?.[failureHeader]
   return text === undefined ? undefined : (JSON.parse(text) as BusFailure)
-}
-
-/** Error messages can contain anything: characters that Postgres can't store are replaced. */
-function clean(text: string): string {
-  return text.slice(0, maxReasonLength).toWellFormed().replaceAll('\0', '\u{fffd}')
 }

@@ -9,6 +9,7 @@ import { executorFor, type Db, type Executor, type TxOption } from '../../postgr
 import { runQuery } from '../../postgres/db/run.ts'
 import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { storable } from '../../base/errors/text.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { withEscapes, type Escape } from '../../postgres/db/with-escapes.ts'
 import type { Held } from './message.ts'
@@ -305,9 +306,7 @@ function heldArguments(queue: string, items: readonly Held[]): Value[] {
 
 /** Error texts can contain anything: characters that Postgres can't store are replaced, not rejected. */
 export function cleanText(text: unknown, escape?: Escape): string {
-  const start = (typeof text === 'string' ? withoutValues(text) : describeWithCauses(text))
-    .slice(0, maxReasonLength)
-    .toWellFormed()
-    .replaceAll('\0', '\u{fffd}')
+  const whole = typeof text === 'string' ? withoutValues(text) : describeWithCauses(text)
+  const start = storable(whole.slice(0, maxReasonLength))
   return escape?.text(start).slice(0, maxReasonLength).toWellFormed() ?? start
 }

@@ -2,9 +2,11 @@ import { forLog } from '../../base/errors/bare-error.ts'
 import type { RunLogLine } from '../../base/api/run-log.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { runLimits } from './limits.ts'
 import { ValueCopier } from './log-value.ts'
 import { isError } from './saved-error.ts'
+import { isPlainObject } from '../../base/names/labels.ts'
 
 /** What was passed to a method of `log`, sorted. */
 interface Arguments {
@@ -103,18 +105,9 @@ function wordOf(value: unknown, copier: ValueCopier): string {
 
 /** What stands for a missing message. */
 function errorIn(object: object | undefined, err: unknown): unknown[] {
-  try {
-    return [err ?? (object as { err?: unknown } | undefined)?.err].filter(isError)
-  } catch {
-    return []
-  }
+  return [err ?? unlessThrown(() => (object as { err?: unknown } | undefined)?.err)].filter(isError)
 }
 
 function isPlain(value: unknown): value is object {
-  try {
-    if (typeof value !== 'object' || value === null) return false
-    return Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
-  } catch {
-    return false
-  }
+  return unlessThrown(() => isPlainObject(value)) === true
 }

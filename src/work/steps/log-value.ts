@@ -1,5 +1,5 @@
 import { withoutValues } from '../../base/errors/query-values.ts'
-import { cutText } from '../../base/errors/text.ts'
+import { cutText, storable } from '../../base/errors/text.ts'
 import type { JsonSafe } from '../../base/errors/millrace-error.ts'
 import { isError, isSecret, runErrorOf } from './saved-error.ts'
 
@@ -93,9 +93,4 @@ export class ValueCopier {
     this.isCut = true
     return '…'
   }
-}
-
-/** Replaces the characters that Postgres can't store. */
-export function storable(text: string): string {
-  return text.toWellFormed().replaceAll('\0', '\u{fffd}')
 }

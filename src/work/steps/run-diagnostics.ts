@@ -4,12 +4,12 @@ import type { Ending, Execution } from './execution.ts'
 import { isFinal, originalOf, snoozeOf } from './give-up.ts'
 import type { JobCode, JobLog, RunHost } from './job-code.ts'
 import { runLimits } from './limits.ts'
-import { storable } from './log-value.ts'
 import { hasTimedOut, isCutOff } from './perform-step.ts'
 import { loggedByHandler, markReached } from './replay-mark.ts'
 import { RunLog, type RunLogParts } from './run-log.ts'
 import { runErrorOf } from './saved-error.ts'
 import { trackAttempts, type StepAttempt } from './step-attempt.ts'
+import { storable } from '../../base/errors/text.ts'
 
 /** The data of an entry of the kind `error`. Of a crash, `note_crashes.sql` only knows the worker and the error. */
 export interface AttemptData {

@@ -1,5 +1,6 @@
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
 import { byteLengthOf } from '../../base/errors/text.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Execution } from './execution.ts'
 import { FinalChunks } from './final-chunks.ts'
@@ -137,7 +138,8 @@ export class RunOutput {
     const isBehind = replay?.isBehind === true
     const isEarly = !isBehind && this.#now() < this.#replaysUntil
     if (this.#replaysLeft <= 0 && !isBehind) return isEarly && this.#latest === undefined
-    const data = this.#replayedText(chunk)
+    // a repeat must not fail the run, even if a new schema rejects it
+    const data = unlessThrown(() => this.#textOf(chunk))
     const isKnown = data !== undefined && this.#final.take(data)
     const isExpected = isBehind || isEarly
     if (!isKnown && !(isExpected && this.#replaysLeft > 0)) return false
@@ -148,15 +150,6 @@ export class RunOutput {
     }
     this.#replaysLeft--
     return true
-  }
-
-  /** A repeat must not fail the run, even if a new schema rejects it. */
-  #replayedText(chunk: unknown): string | undefined {
-    try {
-      return this.#textOf(chunk)
-    } catch {
-      return undefined
-    }
   }
 
   #fits(data: string): boolean {

@@ -2,9 +2,11 @@ import { holdsValues, withoutValues } from '../../base/errors/query-values.ts'
 import type { RunError, ThrownValue } from '../../base/api/run-log.ts'
 import { bareError } from '../../base/errors/bare-error.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
-import { isLongerThan } from '../../base/errors/text.ts'
+import { isLongerThan, shortened } from '../../base/errors/text.ts'
 import type { JsonSafe } from '../../base/errors/millrace-error.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { runLimits } from './limits.ts'
+import { isPlainObject } from '../../base/names/labels.ts'
 
 type Fields = Record<string, JsonSafe>
 
@@ -74,10 +76,9 @@ export function runErrorOf(error: unknown, maxBytes: number): RunError {
 
 /** Also for errors of another realm. It never throws. */
 export function isError(value: unknown): boolean {
-  return (
-    attempt(() => value instanceof Error || Object.prototype.toString.call(value) === '[object Error]') ===
-    true
-  )
+  const test = (): boolean =>
+    value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
+  return unlessThrown(test) === true
 }
 
 /** Whether a field or a header with this name is likely to hold credentials. */
@@ -127,18 +128,18 @@ function save(error: unknown, detail: Detail, budget: Budget): SavedError {
   const { textLength, members, depth } = detail
   const text = (key: string): string | undefined => {
     const value = read(error, key)
-    return typeof value === 'string' ? cut(withoutValues(value), textLength) : undefined
+    return typeof value === 'string' ? shortened(withoutValues(value), textLength) : undefined
   }
   const saveInner = (inner: unknown): SavedError => save(inner, { ...detail, depth: depth - 1 }, budget)
   const goesOn = depth > 0 && --budget.left > 0
   const cause = read(error, 'cause')
-  const errors = attempt(() => membersOf(error)?.slice(0, members))
+  const errors = unlessThrown(() => membersOf(error)?.slice(0, members))
   const keys = [...usualFields, ...keysOf(error)].filter((key) => !(errors && key === 'errors'))
   const fields = fieldsOf(error, new Set(keys.filter((key) => !ownParts.has(key))), detail, budget)
   budget.met?.add(error)
   return {
     name: text('name') ?? 'Error',
-    message: text('message') ?? cut(textOf(error, fields), textLength),
+    message: text('message') ?? shortened(textOf(error, fields), textLength),
     stack: stackOf(error, textLength),
     fields,
     cause: goesOn && cause !== undefined && cause !== null ? saveInner(cause) : undefined,
@@ -163,7 +164,9 @@ function saveWrapped(error: unknown, outer: Detail, budget: Budget): SavedError[
     .filter((key) => !secret.test(key) && !holdsValues(error, key))
     .flatMap((key) => {
       const value = read(error, key)
-      return attempt(() => (Array.isArray(value) ? (value as unknown[]).slice(-maxWrapped) : [value])) ?? []
+      return (
+        unlessThrown(() => (Array.isArray(value) ? (value as unknown[]).slice(-maxWrapped) : [value])) ?? []
+      )
     })
   const detail = {
     textLength: Math.min(ofWrapped.textLength, outer.textLength),
@@ -184,7 +187,7 @@ function stackOf(error: unknown, length: number): string | undefined {
   if (stack === undefined) return undefined
   const start = typeof message === 'string' && stack.length > length ? stack.indexOf(message) : -1
   const end = start < 0 ? 0 : start + (message as string).length
-  return cut(cut(stack.slice(0, end), length / 4) + stack.slice(end, end + length), length)
+  return shortened(shortened(stack.slice(0, end), length / 4) + stack.slice(end, end + length), length)
 }
 
 function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget: Budget): Fields {
@@ -192,7 +195,7 @@ function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget:
   for (const key of keys) {
     if (kept.length === detail.members) break
     const isLeftOut = key.length > 100 || secret.test(key) || holdsValues(from, key)
-    const value = isLeftOut ? undefined : attempt(() => plain(read(from, key), detail, budget))
+    const value = isLeftOut ? undefined : unlessThrown(() => plain(read(from, key), detail, budget))
     if (value !== undefined) kept.push([key, value])
   }
   return Object.fromEntries(kept)
@@ -201,16 +204,15 @@ function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget:
 /** Undefined for functions and for instances of classes, such as sockets. */
 function plain(value: unknown, detail: Detail, budget: Budget): JsonSafe | undefined {
   if (typeof value === 'string' || typeof value === 'bigint')
-    return cut(withoutValues(String(value)), detail.textLength)
+    return shortened(withoutValues(String(value)), detail.textLength)
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return value
   if (Object.prototype.toString.call(value) === '[object Date]') return (value as Date).toJSON()
   if (typeof value !== 'object' || detail.depth === 0 || --budget.left < 0) return undefined
   const inner = { ...detail, depth: detail.depth - 1 }
   if (Array.isArray(value))
     return value.slice(0, detail.members).map((item) => plain(item, inner, budget) ?? null)
-  const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null
-  if (isPlain) return fieldsOf(value, keysOf(value), inner, budget)
-  return value instanceof Response ? { status: value.status } : undefined
+  if (value instanceof Response) return { status: value.status }
+  return isPlainObject(value) ? fieldsOf(value, keysOf(value), inner, budget) : undefined
 }
 
 /** Of an `AggregateError`, also from another realm. In other errors, `errors` is a field like any other. */
@@ -221,23 +223,12 @@ function membersOf(error: unknown): unknown[] | undefined {
 
 function keysOf(value: unknown): string[] {
   return (
-    attempt(() => (typeof value === 'object' && !ArrayBuffer.isView(value) ? Object.keys(value!) : [])) ?? []
+    unlessThrown(() =>
+      typeof value === 'object' && !ArrayBuffer.isView(value) ? Object.keys(value!) : [],
+    ) ?? []
   )
 }
 
 function read(from: unknown, key: string): unknown {
-  return attempt(() => (from as Record<string, unknown> | undefined)?.[key])
-}
-
-/** A getter or a proxy can throw at any access. */
-function attempt<Value>(get: () => Value): Value | undefined {
-  try {
-    return get()
-  } catch {
-    return undefined
-  }
-}
-
-function cut(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text
+  return unlessThrown(() => (from as Record<string, unknown> | undefined)?.[key])
 }
