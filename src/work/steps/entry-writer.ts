@@ -3,6 +3,7 @@ import { noneIfLocked } from '../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { shareStatement } from '../../postgres/db/share-statement.ts'
 import type { Clock } from '../../base/ports/ports.ts'
+import { Alarm } from '../../base/ports/alarm.ts'
 import { appendEntries, sizeOfEntry, type AppendAnswer, type AppendRequest } from './append-entries.ts'
 import type { RunHost } from './job-code.ts'
 
@@ -26,13 +27,13 @@ export class EntryWriter {
   readonly #shared: (requests: readonly AppendRequest[]) => Promise<AppendAnswer[]>
   /** For each run with entries that wait, the function that sends them. */
   readonly #waiting = new Set<() => void>()
-  #timer: ReturnType<Clock['setTimeout']> | undefined
-  #dueAt = Infinity
+  readonly #alarm: Alarm
 
   constructor({ db, requests }: RunHost, clock: Clock) {
     this.#db = db
     this.#requests = requests
     this.#clock = clock
+    this.#alarm = new Alarm(clock, () => this.#sendAll())
     this.#shared = shareStatement((all) => appendEntries(db, all, clock.now(), batchTimeoutOf(db)), {
       maxItems: 200,
       gathers: true,
@@ -59,29 +60,17 @@ export class EntryWriter {
   schedule(send: () => void, delayMs: number): void {
     this.#waiting.add(send)
     if (!this.hasSpare) return
-    const ms = Math.max(delayMs, spareLastsMs / (this.#requests?.spare ?? Infinity))
-    const dueAt = this.#clock.now() + ms
-    if (dueAt >= this.#dueAt) return
-    this.#stopTimer()
-    this.#dueAt = dueAt
-    this.#timer = this.#clock.setTimeout(() => this.#sendAll(), ms)
+    this.#alarm.ring(Math.max(delayMs, spareLastsMs / (this.#requests?.spare ?? Infinity)))
   }
 
   cancel(send: () => void): void {
-    if (this.#waiting.delete(send) && this.#waiting.size === 0) this.#stopTimer()
+    if (this.#waiting.delete(send) && this.#waiting.size === 0) this.#alarm.cancel()
   }
 
   #sendAll(): void {
-    this.#stopTimer()
     if (!this.hasSpare) return
     const due = Array.from(this.#waiting)
     this.#waiting.clear()
     for (const send of due) send()
-  }
-
-  #stopTimer(): void {
-    if (this.#timer !== undefined) this.#clock.clearTimeout(this.#timer)
-    this.#timer = undefined
-    this.#dueAt = Infinity
   }
 }

@@ -1,7 +1,8 @@
 import { pastThePool } from '../../../postgres/db/past-the-pool.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
-import type { Clock, Ports, TimerHandle } from '../../../base/ports/ports.ts'
+import type { Ports } from '../../../base/ports/ports.ts'
+import { Alarm } from '../../../base/ports/alarm.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { extendMessages } from '../settle-messages.ts'
 import type { CancelledRuns } from './cancelled-runs.ts'
@@ -70,13 +71,13 @@ interface KeeperParts {
 export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
   const { clock } = parts.ports
   const entries = new PassingMap<number, Entry>()
-  const timer = createTimer(clock, () => void beat())
+  const alarm = new Alarm(clock, () => void beat())
   let closed = false
 
   const arm = (more: Iterable<Entry>): void => {
     let next = Infinity
     for (const entry of more) next = Math.min(next, entry.extendAt)
-    if (!closed) timer.by(next)
+    if (!closed) alarm.ring(Math.max(0, next - clock.now()))
   }
   const entryOf = ({ id, lease }: ClaimedMessage): Entry | undefined => {
     const entry = entries.get(id)
@@ -115,7 +116,7 @@ export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
     },
     release(message) {
       if (entryOf(message) !== undefined) entries.delete(message.id)
-      if (entries.size === 0) timer.stop()
+      if (entries.size === 0) alarm.cancel()
     },
     count: () => entries.size,
     abortAll(reason) {
@@ -125,7 +126,7 @@ export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
       closed = true
       stopListening?.()
       entries.clear()
-      timer.stop()
+      alarm.cancel()
     },
   }
 }
@@ -196,30 +197,4 @@ function groupByLease(entries: Entry[]): Map<number, Entry[]> {
     else group.push(entry)
   }
   return groups
-}
-
-/** A single timer that can only be moved to an earlier time. */
-function createTimer(clock: Clock, fn: () => void): { by(time: number): void; stop(): void } {
-  let handle: TimerHandle | undefined
-  let set = Infinity
-  const stop = (): void => {
-    if (handle !== undefined) clock.clearTimeout(handle)
-    handle = undefined
-    set = Infinity
-  }
-  return {
-    stop,
-    by(time) {
-      if (time >= set) return
-      stop()
-      set = time
-      handle = clock.setTimeout(
-        () => {
-          stop()
-          fn()
-        },
-        Math.max(0, time - clock.now()),
-      )
-    },
-  }
 }
