@@ -1,4 +1,5 @@
 import type { Storage } from '../../base/ports/async-context.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import type { App } from '../entries/define-app.ts'
 import type { AppOptions, Host } from '../lifecycle/platform.ts'
 
@@ -12,9 +13,7 @@ export interface Isolate {
   hasObjectClass?: true
 }
 
-const key = Symbol.for('millrace.isolate')
-
 /** Global, because a framework's server code can be a bundle of its own, with a second copy of the app and of Millrace. */
 export function isolate(): Isolate {
-  return ((globalThis as { [key]?: Isolate })[key] ??= {})
+  return sharedByCopies('isolate', () => ({}))
 }

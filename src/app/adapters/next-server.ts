@@ -1,4 +1,5 @@
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 
 /** The copies of an app that `registerApp` looks after. */
 export interface Copies {
@@ -16,9 +17,7 @@ export interface NextServer {
   copies: Map<string, Copies>
 }
 
-const key = Symbol.for('millrace.next')
-
 /** Global, because Next.js loads the app's file and this package once for each of its bundles, and after each edit. */
 export function nextServer(): NextServer {
-  return ((globalThis as { [key]?: NextServer })[key] ??= { copies: new Map() })
+  return sharedByCopies('next', () => ({ copies: new Map() }))
 }

@@ -1,12 +1,11 @@
 import type { QueueClient } from '@vercel/queue'
 import type { WakeQueue } from '../../runtime/edge/wake-queue.ts'
 import { wakesTrigger } from '../../admin/settings/vercel-trigger.ts'
-
-const key = Symbol.for('millrace.vercel')
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 
 /** What an adapter has set up in this process. Global, because a framework may load this package once for each bundle. */
 export function vercelInstance(): { queue?: WakeQueue | undefined } {
-  return ((globalThis as { [key]?: object })[key] ??= {})
+  return sharedByCopies('vercel', () => ({}))
 }
 
 /** Lets every app in this process send its wakes to Vercel Queues. */

@@ -1,5 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { Ports } from '../../base/ports/ports.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
@@ -10,9 +11,6 @@ interface Started {
   isRunning(): boolean
   stop(): Promise<void>
 }
-
-/** Global, because a hot reload may load this module again too. */
-const startedKey = Symbol.for('millrace.started')
 
 /**
  * Starts an app, and stops the copies of it that this process has started on the same database. After a hot reload, nobody
@@ -26,10 +24,8 @@ export async function replaceStarted(
   { address, name = '' }: { address: string | null; name: string | undefined },
   start: () => Promise<Started>,
 ): Promise<void> {
-  const started = ((globalThis as { [startedKey]?: Map<string, Promise<Started[]>> })[startedKey] ??= new Map<
-    string,
-    Promise<Started[]>
-  >())
+  // global, because a hot reload may load this module again too
+  const started = sharedByCopies('started', () => new Map<string, Promise<Started[]>>())
   const key = JSON.stringify([name, db.schema, address ?? (await identityOf(db))])
   const before = started.get(key) ?? Promise.resolve([])
   const next = before.then(async (others) => {

@@ -1,5 +1,6 @@
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import type { App } from '../entries/define-app.ts'
 import { warnOfDrains, type ChosenJobs, type StartOptions } from './chosen-jobs.ts'
 import { warnOnLambda } from './frozen-workers.ts'
@@ -8,7 +9,6 @@ import { finishBeforeExit } from './signals.ts'
 
 /** Each started app, and what ends its tries. Global, because a hot reload may load this module again too. */
 type Started = Map<Runtime, AbortController>
-const startedKey = Symbol.for('millrace.started-with-server')
 
 /**
  * `app.start()` for the process of a web framework. It resolves after the first try: if the database is down or not
@@ -48,11 +48,11 @@ function isInServer(): boolean {
 }
 
 function startedApps(): Started {
-  const global = globalThis as { [startedKey]?: Started }
-  if (global[startedKey] !== undefined) return global[startedKey]
-  const started: Started = (global[startedKey] = new Map())
-  finishBeforeExit(() => Promise.all(Array.from(started.keys(), (runtime) => stop(started, runtime))))
-  return started
+  return sharedByCopies('started-with-server', () => {
+    const started: Started = new Map()
+    finishBeforeExit(() => Promise.all(Array.from(started.keys(), (runtime) => stop(started, runtime))))
+    return started
+  })
 }
 
 /** Not `close`, because requests may still use the app. Its idle connections don't keep the process alive. */
