@@ -1,10 +1,7 @@
-import { sql } from 'drizzle-orm'
-import { toNumber } from '../../postgres/db/decode.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
-import { runQuery } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
-import { ensureQueue } from '../queues/queue-settings.ts'
+import { ensureQueue, findQueue } from '../queues/queue-settings.ts'
 import { bindQueue, listBindings } from '../queues/topics.ts'
 import { topicPrefix } from './topic-name.ts'
 
@@ -19,13 +16,9 @@ export interface Subscriptions {
  *
  * @throws ENDPOINT_NOT_FOUND
  */
-export async function findQueue(db: Db, queue: string, options: TxOption = {}): Promise<number> {
-  const on = executorFor(db, options)
-  const [row] = await runQuery<{ id: number }>(
-    on,
-    sql`select id from ${on.tables.queues} where name = ${queue}::text`,
-  )
-  if (row !== undefined) return toNumber(row.id)
+export async function requireQueue(db: Db, queue: string, options: TxOption = {}): Promise<number> {
+  const id = await findQueue(executorFor(db, options), queue)
+  if (id !== null) return id
   throw new MillraceError('ENDPOINT_NOT_FOUND', `there is no queue "${queue}"`, { details: { queue } })
 }
 
@@ -46,7 +39,7 @@ export async function provision(db: Db, log: Log, wanted: Subscriptions): Promis
  * @throws ENDPOINT_NOT_FOUND, naming the topics that the queue is not bound to
  */
 export async function verify(db: Db, log: Log, wanted: Subscriptions): Promise<number> {
-  const id = await findQueue(db, wanted.queue)
+  const id = await requireQueue(db, wanted.queue)
   const bound = await boundTopics(db, wanted.queue)
   const missing = wanted.topics.filter((topic) => !bound.has(topic))
   if (missing.length > 0) {

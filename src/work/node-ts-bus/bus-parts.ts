@@ -28,22 +28,13 @@ export async function listBusDeadLetters(
   }))
 }
 
-/** A log that writes to the bus's logger, which only exists once the bus is built. */
-export interface BusLog extends Log {
-  attach(logger: Logger): void
-}
-
-/** Drops everything logged before `attach`. */
-export function createBusLog(): BusLog {
-  let target: Logger | undefined
+/** A log that writes to the bus's logger. That only exists once the bus is built, and earlier lines are dropped. */
+export function createBusLog(logger: () => Logger | undefined): Log {
   return {
-    attach(logger) {
-      target = logger
-    },
-    debug: (facts, message) => target?.debug(message, facts),
-    info: (facts, message) => target?.info(message, facts),
-    warn: (facts, message) => target?.warn(message, facts),
-    error: (facts, message) => target?.error(message, facts),
+    debug: (facts, message) => logger()?.debug(message, facts),
+    info: (facts, message) => logger()?.info(message, facts),
+    warn: (facts, message) => logger()?.warn(message, facts),
+    error: (facts, message) => logger()?.error(message, facts),
   }
 }
 

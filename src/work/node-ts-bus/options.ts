@@ -33,9 +33,7 @@ export type BusMessageOptions = Pick<
   'key' | 'priority' | 'delayMs' | 'at' | 'dedupeKey' | 'dedupeWindowMs'
 >
 
-/**
- * Settings for every version of the bus. The polling intervals only apply with `db`, since a store has its own.
- */
+/** The polling intervals only apply with `db`, since a store has its own. */
 export interface BusEndpointSettings extends PollOptions {
   /** The queue that this service receives from. */
   queueName: string

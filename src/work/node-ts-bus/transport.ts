@@ -4,14 +4,15 @@ import { assertArguments } from '../../base/errors/unknown-options.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type {
   CoreDependencies,
+  Logger,
   Middleware,
   Transport,
   TransportInitializationOptions,
   TransportMessage,
 } from '@node-ts/bus-core'
 import type { Command, Event, Message, MessageAttributes } from '@node-ts/bus-messages'
-import type { DrizzlePg } from '../../postgres/db/port.ts'
-import type { ClaimedMessage } from '../queues/message.ts'
+import type { Db, DrizzlePg } from '../../postgres/db/port.ts'
+import type { ClaimedMessage, NewMessage } from '../queues/message.ts'
 import {
   purgeDeadLetters,
   redriveDeadLetters,
@@ -19,20 +20,30 @@ import {
   type DeadLetterPage,
   type RedriveOptions,
 } from '../queues/dead-letters.ts'
-import type { Log } from '../../base/ports/ports.ts'
+import { sendMessages } from '../queues/send-messages.ts'
+import { publishToTopic, type TopicPublished } from '../queues/topics.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import { createSystemPorts } from '../../base/ports/system-ports.ts'
+import { endsWithin } from '../../base/ports/deadline.ts'
 import { decodeAttributes, encodeAttributes } from './attributes.ts'
-import {
-  createBusLog,
-  listBusDeadLetters,
-  retryDelayMs,
-  type BusDeadLetter,
-  type BusLog,
-} from './bus-parts.ts'
-import { createBusEndpoint, type BusEndpoint, type Outgoing } from './endpoint.ts'
+import { createBusLog, listBusDeadLetters, retryDelayMs, type BusDeadLetter } from './bus-parts.ts'
+import { provision, requireQueue, verify } from './addresses.ts'
+import { Inbox } from './inbox.ts'
+import { createTransactionScopes } from './node-transaction-scope.ts'
+import { Settlements } from './settlements.ts'
+import { topicOf } from './topic-name.ts'
 import { describeFailure, serializable } from './failure.ts'
 import type { QueryClient, Transaction } from '../../postgres/db/adapters/clients.ts'
-import type { BusEndpointOptions, BusMessageOptions } from './options.ts'
+import { runQuery } from '../../postgres/db/run.ts'
+import {
+  resolveSettings,
+  type BusEndpointOptions,
+  type BusMessageOptions,
+  type ResolvedSettings,
+} from './options.ts'
+import { sql } from 'drizzle-orm'
+import { createNotifier, type Notifier } from '../../postgres/wakes/notifier.ts'
+import { createSettler, type Settler } from '../queues/work/settler.ts'
 
 export type { BusAttributes } from './attributes.ts'
 export type { BusDeadLetter } from './bus-parts.ts'
@@ -40,7 +51,7 @@ export type { BusFailure } from './failure.ts'
 export type { QueryClient }
 /** A transaction of Drizzle, or the client on which one was begun. `Transaction` from `millrace` covers every ORM. */
 export type TransactionClient = DrizzlePg | QueryClient
-export { topicOf } from './topic-name.ts'
+export { topicOf }
 
 /** Options of {@link MillraceTransport}. */
 export type MillraceTransportOptions = BusEndpointOptions & {
@@ -59,6 +70,12 @@ type Received = TransportMessage<unknown>
 /** Begins a transaction, runs `work` with it, and commits once `work` resolves. */
 export type Transactor = (work: (client: Transaction) => Promise<void>) => Promise<void>
 
+/** How long a settlement waits for others to join it. */
+const settleBatchMs = 1
+const settleBatchSize = 100
+/** How long `disconnect` keeps trying to settle messages. */
+const closeMs = 5000
+
 /**
  * A transport for `@node-ts/bus-core` 1.3 that uses Millrace's queues. Each service is a queue, and each `$name` a
  * topic: commands and events go to every queue that is bound to the name. Delivers at least once; with {@link
@@ -76,66 +93,94 @@ export type Transactor = (work: (client: Transaction) => Promise<void>) => Promi
  *   `correlationId`, `attributes` and `stickyAttributes`, up to 8 KiB in total. Other headers arrive as attributes.
  */
 export class MillraceTransport implements Transport<BusReceipt> {
-  readonly #endpoint: BusEndpoint
-  readonly #log: Log
-  readonly #attachLog: BusLog['attach']
-  readonly #messageOptions: (message: Message) => BusMessageOptions
+  readonly #settings: ResolvedSettings
+  readonly #messageOptions: MillraceTransportOptions['messageOptions']
+  readonly #ownsDb: boolean
+  readonly #ports: Ports
+  readonly #db: Db
+  readonly #notifier: Notifier
+  readonly #scopes = createTransactionScopes()
+  readonly #settler: Settler
+  readonly #inbox: Inbox
+  readonly #settlements: Settlements
   #core: CoreDependencies | undefined
+  #logger: Logger | undefined
+  #queueId: number | undefined
+  #closing: Promise<void> | undefined
 
   /** @throws INVALID_NAME, INVALID_INPUT naming the option */
   constructor(options: MillraceTransportOptions) {
     assertArguments(ofMillraceTransport, [options])
-    const busLog = createBusLog()
-    const ports = options.ports ?? createSystemPorts(busLog)
-    this.#log = ports.log
-    this.#attachLog = busLog.attach
-    this.#messageOptions = options.messageOptions ?? (() => ({}))
-    this.#endpoint = createBusEndpoint(options, ports)
+    const settings = (this.#settings = resolveSettings(options))
+    const ports = (this.#ports = options.ports ?? createSystemPorts(createBusLog(() => this.#logger)))
+    const db = (this.#db = options.db ?? options.millrace.db)
+    const queue = settings.queueName
+    this.#messageOptions = options.messageOptions
+    this.#ownsDb = options.db !== undefined
+    this.#notifier =
+      options.millrace?.notifier ??
+      createNotifier({
+        connect: (signal) => db.connectDirect({ signal }),
+        schema: db.schema,
+        ports,
+        listen: options.listen ?? db.capabilities.listen,
+        polls: settings.polls,
+      })
+    this.#settler = createSettler(db, queue, { ports, batchSize: settleBatchSize, batchMs: settleBatchMs })
+    const parts = { ...settings, db, queue, ports, settler: this.#settler }
+    this.#inbox = new Inbox({ ...parts, attach: this.#notifier.attach })
+    this.#settlements = new Settlements({ ...parts, scopes: this.#scopes, inbox: this.#inbox })
   }
 
   prepare(core: CoreDependencies): void {
     this.#core = core
-    this.#attachLog(core.loggerFactory('millrace/node-ts-bus:transport'))
+    this.#logger = core.loggerFactory('millrace/node-ts-bus:transport')
   }
 
   /** @throws DATABASE_UNAVAILABLE, NOT_MIGRATED */
-  connect(): Promise<void> {
-    return this.#endpoint.connect()
+  async connect(): Promise<void> {
+    // reports a wrong address or missing tables at once, even if the bus only sends
+    await runQuery(this.#db, sql`select from ${this.#db.tables.queues} limit 1`)
   }
 
   /** @throws ENDPOINT_NOT_FOUND if `provision` is `verify` and something is missing */
   async initialize({ handlerRegistry, sendOnly }: TransportInitializationOptions): Promise<void> {
     if (sendOnly) return
-    await this.#endpoint.subscribe({
-      messageNames: handlerRegistry.getMessageNames(),
-      topics: handlerRegistry.getExternallyManagedTopicIdentifiers(),
-    })
+    const topics = new Set([
+      ...handlerRegistry.getMessageNames().map(topicOf),
+      ...handlerRegistry.getExternallyManagedTopicIdentifiers(),
+    ])
+    const wanted = { queue: this.#settings.queueName, topics: [...topics] }
+    const subscribe = this.#settings.provision === 'create' ? provision : verify
+    this.#queueId = await subscribe(this.#db, this.#ports.log, wanted)
   }
 
   async start(): Promise<void> {
-    this.#endpoint.start()
+    if (this.#queueId === undefined) throw new Error('the endpoint was not subscribed to anything')
+    this.#notifier.start()
+    this.#inbox.start(this.#queueId)
   }
 
   stop(): Promise<void> {
-    return this.#endpoint.stop()
+    return this.#inbox.stop()
   }
 
   disconnect(): Promise<void> {
-    return this.#endpoint.close()
+    return (this.#closing ??= this.#close())
   }
 
   dispose(): Promise<void> {
-    return this.#endpoint.close()
+    return (this.#closing ??= this.#close())
   }
 
   async publish<TEvent extends Event>(event: TEvent, attributes?: MessageAttributes): Promise<void> {
-    await this.#endpoint.publish(this.#outgoing(event, attributes))
+    await this.#publish(event, attributes)
   }
 
   /** @throws ENDPOINT_NOT_FOUND if no queue is bound to the command, which would be lost */
   async send<TCommand extends Command>(command: TCommand, attributes?: MessageAttributes): Promise<void> {
-    const queues = await this.#endpoint.publish(this.#outgoing(command, attributes))
-    if (queues > 0) return
+    const { queueIds } = await this.#publish(command, attributes)
+    if (queueIds.length > 0) return
     throw new MillraceError(
       'ENDPOINT_NOT_FOUND',
       `no queue is bound to the command "${command.$name}": first initialize the bus that handles it, or publish an event if nobody has to receive it`,
@@ -148,7 +193,11 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * @throws ENDPOINT_NOT_FOUND if the queue doesn't exist
    */
   sendToAddress(queueName: string, message: Message, attributes?: MessageAttributes): Promise<void> {
-    return this.#endpoint.sendTo(queueName, this.#outgoing(message, attributes))
+    const outgoing = this.#outgoing(message, attributes)
+    return this.#scopes.join(async (options) => {
+      await requireQueue(this.#db, queueName, options)
+      await sendMessages(this.#db, queueName, [outgoing], options)
+    })
   }
 
   /**
@@ -157,7 +206,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
    */
   async readNextMessage(): Promise<TransportMessage<BusReceipt> | undefined> {
     for (;;) {
-      const claimed = await this.#endpoint.next()
+      const claimed = await this.#inbox.next()
       if (claimed === undefined) return undefined
       try {
         return this.#toTransportMessage(claimed)
@@ -168,17 +217,17 @@ export class MillraceTransport implements Transport<BusReceipt> {
   }
 
   deleteMessage(message: Received): Promise<void> {
-    return this.#endpoint.settle(receiptOf(message), { kind: 'ack' })
+    return this.#settlements.settle(receiptOf(message), { outcome: 'ack' })
   }
 
   returnMessage(message: Received): Promise<void> {
     const receipt = receiptOf(message)
-    const delayMs = retryDelayMs(this.#required().retryStrategy, receipt, this.#log)
-    return this.#endpoint.settle(receipt, { kind: 'retry', delayMs })
+    const delayMs = retryDelayMs(this.#required().retryStrategy, receipt, this.#ports.log)
+    return this.#settlements.settle(receipt, { outcome: 'retry', delayMs })
   }
 
   fail(message: Received): Promise<void> {
-    return this.#endpoint.settle(receiptOf(message), { kind: 'fail' })
+    return this.#settlements.settle(receiptOf(message), { outcome: 'fail' })
   }
 
   /**
@@ -187,7 +236,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * commit it.
    */
   withTransaction<T>(client: Transaction, work: () => Promise<T>): Promise<T> {
-    return this.#endpoint.scopes.within(client, work)
+    return this.#scopes.within(client, work)
   }
 
   /**
@@ -198,7 +247,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
   /** The same. Types that are derived with `ReturnType` get this one. */
   currentTransaction<Client extends TransactionClient = DrizzlePg>(): Client | undefined
   currentTransaction(): Transaction | undefined {
-    return this.#endpoint.scopes.current()?.tx
+    return this.#scopes.current()?.tx
   }
 
   /**
@@ -215,14 +264,9 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * @param begin default: a Drizzle transaction on the transport's own database
    */
   transactional(begin: Transactor = this.#begin): Middleware<Received> {
-    return async (message, next) => {
-      try {
-        await begin((client) => this.withTransaction(client, async () => next()))
-      } catch (error) {
-        this.#endpoint.note(receiptOf(message), error)
-        throw serializable(error)
-      }
-    }
+    const record = this.recordErrors()
+    return (message, next) =>
+      record(message, () => begin((client) => this.withTransaction(client, async () => next())))
   }
 
   /**
@@ -237,7 +281,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
       try {
         await next()
       } catch (error) {
-        this.#endpoint.note(receiptOf(message), error)
+        this.#settlements.note(receiptOf(message), error)
         throw serializable(error)
       }
     }
@@ -245,30 +289,46 @@ export class MillraceTransport implements Transport<BusReceipt> {
 
   /** The dead letters of this service's queue, oldest first. */
   deadLetters(page?: DeadLetterPage): Promise<BusDeadLetter[]> {
-    return listBusDeadLetters(this.#endpoint.db, this.#endpoint.queue, page)
+    return listBusDeadLetters(this.#db, this.#settings.queueName, page)
   }
 
   /** Sends dead letters again, with all their attempts. Returns the numbers of the messages sent. */
   redriveDeadLetters(options?: RedriveOptions): Promise<number[]> {
-    return redriveDeadLetters(this.#endpoint.db, this.#endpoint.queue, options)
+    return redriveDeadLetters(this.#db, this.#settings.queueName, options)
   }
 
   /** Deletes dead letters permanently. Returns how many. */
   purgeDeadLetters(options?: DeadLetterChoice): Promise<number> {
-    return purgeDeadLetters(this.#endpoint.db, this.#endpoint.queue, options)
+    return purgeDeadLetters(this.#db, this.#settings.queueName, options)
   }
 
-  readonly #begin: Transactor = (work) => this.#endpoint.db.transaction((tx) => work(tx.drizzle))
+  readonly #begin: Transactor = (work) => this.#db.transaction((tx) => work(tx.drizzle))
+
+  /** Finishes settling messages, and closes what the transport owns. */
+  async #close(): Promise<void> {
+    await endsWithin(this.#ports.clock, closeMs, this.#inbox.stop().then(this.#settler.flush))
+    this.#settler.hurry()
+    await this.#inbox.close()
+    if (this.#ownsDb) await Promise.all([this.#notifier.close(), this.#db.close()])
+  }
+
+  #publish(message: Message, attributes?: MessageAttributes): Promise<TopicPublished> {
+    const outgoing = this.#outgoing(message, attributes)
+    return this.#scopes.join((options) =>
+      publishToTopic(this.#db, topicOf(message.$name), [outgoing], options),
+    )
+  }
 
   #required(): CoreDependencies {
     if (this.#core === undefined) throw new Error('the transport was not prepared by a bus')
     return this.#core
   }
 
-  #outgoing(message: Message, attributes?: MessageAttributes): Outgoing {
+  #outgoing(message: Message, attributes?: MessageAttributes): NewMessage {
     return {
-      ...this.#messageOptions(message),
-      name: message.$name,
+      ...this.#messageOptions?.(message),
+      type: message.$name,
+      maxAttempts: this.#settings.maxAttempts,
       dataText: this.#required().messageSerializer.serialize(message),
       headers: encodeAttributes(attributes),
     }
@@ -280,7 +340,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
     return {
       id: String(claimed.id),
       domainMessage: domainMessage as Message,
-      // must be the claimed message itself, because the endpoint uses it to know what was settled
+      // must be the claimed message itself, because `Settlements` uses it to know what was settled
       raw: Object.assign(claimed, { failedAttempts: claimed.attempt - 1 }),
       attributes: decodeAttributes(claimed.headers),
     }
@@ -289,13 +349,13 @@ export class MillraceTransport implements Transport<BusReceipt> {
   async #buryUnreadable(claimed: ClaimedMessage, error: unknown): Promise<void> {
     const reason = `the body cannot be parsed: ${describeFailure(error)}`
     try {
-      await this.#endpoint.settle(claimed, { kind: 'fail', reason })
-      this.#log.error(
+      await this.#settlements.settle(claimed, { outcome: 'fail', reason })
+      this.#ports.log.error(
         { message: claimed.id, err: forLog(error) },
         'Could not parse a message; it is now a dead letter',
       )
     } catch (refused) {
-      this.#log.error(
+      this.#ports.log.error(
         { message: claimed.id, err: refused },
         'Could not parse a message or move it to the dead letters; it returns when its lease ends',
       )

@@ -22,7 +22,7 @@ export async function ensureQueue(db: Db, queue: string, options: TxOption = {})
 }
 
 /** The number of a queue; null if there is none. */
-export async function findQueue(db: Db, queue: string): Promise<number | null> {
+export async function findQueue(db: Executor, queue: string): Promise<number | null> {
   const [row] = await runQuery<{ id: number }>(
     db,
     sql`select q.id from ${db.tables.queues} q where q.name = ${queue}::text`,
