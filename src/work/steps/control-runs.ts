@@ -33,10 +33,9 @@ export async function signalRun(
   assertLabel(name, 'name', runLimits.nameLength)
   if (isLongerThan(valueText ?? '', runLimits.resultBytes)) throw tooLarge('value', runLimits.resultBytes)
   const value = valueText === null ? null : storableJson(valueText, 'value')
-  const on = executorFor(db, options)
-  const id = runIdOf(on, job, address)
-  const signal = sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`
-  return select(on, options, { job, key: address }, id, signal)
+  const signal: Change = (on, id) =>
+    sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`
+  return changeRun(db, job, address, options, signal)
 }
 
 /**
@@ -50,15 +49,8 @@ export async function cancelRun(
   address: RunAddress,
   options: CancelScope & TxOption = {},
 ): Promise<boolean> {
-  const on = executorFor(db, options)
-  const id = runIdOf(on, job, address)
-  return select(
-    on,
-    options,
-    { job, key: address },
-    id,
-    sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`,
-  )
+  const change: Change = (on, id) => sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`
+  return changeRun(db, job, address, options, change)
 }
 
 /**
@@ -119,45 +111,47 @@ export async function retryRun(
   address: RunAddress,
   options: RetryPoint & TxOption = {},
 ): Promise<boolean> {
-  const on = executorFor(db, options)
-  const id = runIdOf(on, job, address)
   const fromStep = options?.fromStep
-  if (fromStep !== undefined) {
-    assertLabel(fromStep, 'fromStep', maxNumberedLength)
-    const retry = sql`${qualified(on, 'retry_from_step')}(${job}::text, ${id}, ${fromStep}::text)`
-    const outcome = await select<string>(on, options, { job, key: address }, id, retry)
-    if (outcome === 'noStep')
-      throw invalidInput(
-        'fromStep',
-        'must be the name of a step that the run has saved: `millrace jobs steps` lists them',
-      )
-    return outcome === 'retried'
+  if (fromStep === undefined) {
+    const retry: Change = (
+      on,
+      id,
+    ) => sql`case when cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0 then true
+      else ${qualified(on, 'hurry_runs')}(${job}::text, array[${id}]) + ${qualified(on, 'hurry_calls')}(${id}) > 0 end`
+    return changeRun(db, job, address, options, retry)
   }
-  return select(
-    on,
-    options,
-    { job, key: address },
-    id,
-    sql`case when cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0 then true
-      else ${qualified(on, 'hurry_runs')}(${job}::text, array[${id}]) + ${qualified(on, 'hurry_calls')}(${id}) > 0 end`,
-  )
+  const outcome = await changeRun<string>(db, job, address, options, (on, id) => {
+    assertLabel(fromStep, 'fromStep', maxNumberedLength)
+    return sql`${qualified(on, 'retry_from_step')}(${job}::text, ${id}, ${fromStep}::text)`
+  })
+  if (outcome === 'noStep')
+    throw invalidInput(
+      'fromStep',
+      'must be the name of a step that the run has saved: `millrace jobs steps` lists them',
+    )
+  return outcome === 'retried'
 }
 
-async function select<Answer>(
-  on: Executor,
+/** An SQL expression that changes the run with this id. */
+type Change = (on: Executor, id: SQL) => SQL
+
+async function changeRun<Answer>(
+  db: Db,
+  job: string,
+  address: RunAddress,
   options: TxOption,
-  run: { job: string; key: RunAddress },
-  id: SQL,
-  expression: SQL,
+  change: Change,
 ): Promise<Answer> {
+  const on = executorFor(db, options)
+  const id = runIdOf(on, job, address)
   const tenant = tenantOfRun(on, id)
-  const answer = sql`case when not ${isUnrouted(on, run.job, run.key)} then ${expression} end`
-  const { row } = await retryWhileLocked(on, options, run, (timeoutMs) =>
+  const answer = sql`case when not ${isUnrouted(on, job, address)} then ${change(on, id)} end`
+  const { row } = await retryWhileLocked(on, options, { job, key: address }, (timeoutMs) =>
     runOnce<{ answer: Answer | null }>(on, sql`select ${answer} as answer where ${lockTimeout(timeoutMs)}`, {
       tenant,
     }),
   )
   if (row === undefined) throw new Error('the statement returned no row')
-  if (row.answer === null) throw notRouted(run.job)
+  if (row.answer === null) throw notRouted(job)
   return row.answer
 }

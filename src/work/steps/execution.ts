@@ -129,26 +129,12 @@ export class Execution {
   #endGuard: (() => void) | undefined
 
   constructor(parts: ExecutionParts) {
-    const { job, host, message, ports, save, startedAt, around } = parts
+    const { host, message, ports, save, startedAt } = parts
     const onChange = (): void => void (this.#isTurnDue || this.#turn())
     const journal = new Journal({ message, ports, save, startedAt, signal: host.signal, onChange })
     this.#parts = parts
     this.#journal = journal
-    this.#stage = {
-      job,
-      host,
-      message,
-      ports,
-      journal,
-      around,
-      isOnce: parts.isOnce,
-      inOwnContext: parts.inOwnContext,
-      record: parts.record,
-      unstored: parts.unstored,
-      onAttempt: parts.onAttempt,
-      onFailed: parts.onFailed,
-      refuse: (step, error) => this.#refuse(step, error),
-    }
+    this.#stage = { ...parts, journal, refuse: (step, error) => this.#refuse(step, error) }
     this.#alarm = new Alarm(ports.clock, this.#takeTurn)
     this.#places = host.sparePlaces && new StepPlaces(host.sparePlaces)
     host.signal.addEventListener('abort', () => this.#interrupt())

@@ -85,7 +85,6 @@ interface StateColumns {
   job: string
   after: string
   output: string | null
-  gap: string | null
   history: string | null
   revoked: string | null
 }
