@@ -4,31 +4,23 @@ import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 
-/** When something is due, for a timer. */
+/** When the next schedule is due, or the next retry of one that failed. All times are the database's. */
 export interface NextDue {
-  /** By the database's clock. If it is in the past, it is due. */
-  at: Date
-  /** Milliseconds from now by the database's clock, 0 or more: how long a local timer should wait. */
-  inMs: number
+  now: Date
+  /** If it is in the past, it is due. Null: never. */
+  at: Date | null
+  /** Milliseconds from now, 0 or more: how long a local timer should wait. */
+  inMs: number | null
+  /** Whether this process can fire it (W7). */
+  ours: boolean
 }
 
-/**
- * When the next schedule is due, or the next retry of one that failed; null: never.
- *
- * @param after leaves out those that were due by this time
- */
-export async function nextDueAt(db: Executor, after?: Date): Promise<NextDue | null> {
-  const { at, now } = await readDue(db, after)
-  return at === null ? null : { at, inMs: Math.max(0, at.getTime() - now.getTime()) }
-}
-
-/** The database's time, when the next schedule is due, and whether this process can fire it (W7). */
-export async function readDue(
-  db: Executor,
-  after?: Date,
-): Promise<{ now: Date; at: Date | null; ours: boolean }> {
+/** @param after leaves out those that were due by this time */
+export async function readDue(db: Executor, after?: Date): Promise<NextDue> {
   const [row] = await runQuery<{ now: unknown; at: unknown; ours: boolean }>(db, nextDueStatement(db, after))
-  return { now: toDate(row?.now), at: toDateOrNull(row?.at), ours: row?.ours === true }
+  const now = toDate(row?.now)
+  const at = toDateOrNull(row?.at)
+  return { now, at, inMs: at && Math.max(0, at.getTime() - now.getTime()), ours: row?.ours === true }
 }
 
 export function nextDueStatement(db: Executor, after?: Date): SQL {

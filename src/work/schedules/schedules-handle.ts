@@ -10,11 +10,6 @@ import type { NewSchedule, Schedule } from './schedule.ts'
 /** The settings of a schedule. Its data is converted to JSON. */
 export type ScheduleInput = Omit<NewSchedule, 'dataText'> & { data: unknown }
 
-/**
- * The fields of a schedule to put, including those that only schedules from the database have, so that you can put
- * those again.
- */
-
 /** The schedules of a database. They fire in a forwarder, `millrace dev` or a serverless app. */
 export interface Schedules {
   /**
@@ -56,8 +51,6 @@ export function createSchedules(db: Db): Schedules {
     delete: (name, options) => deleteSchedule(db, name, options),
     pause: (name, options) => pauseSchedule(db, name, options),
     resume: (name, options) => resumeSchedule(db, name, options),
-    async runNow(name, options) {
-      return runNow(db, name, options)
-    },
+    runNow: (name, options) => runNow(db, name, options),
   }
 }

@@ -17,12 +17,7 @@ export const dueAtHeader = 'millrace-due-at'
  * @param headers a `text[]` of JSON objects
  */
 export function sendStatement(on: Executor, kind: ScheduleTarget['kind'], source: SQL, headers: SQL): SQL {
-  return senders[kind](on, source, headers)
-}
-
-const senders: Record<ScheduleTarget['kind'], (on: Executor, source: SQL, headers: SQL) => SQL> = {
-  stream: appendTo,
-  queue: sendTo,
+  return kind === 'stream' ? appendTo(on, source, headers) : sendTo(on, source, headers)
 }
 
 function appendTo(on: Executor, source: SQL, headers: SQL): SQL {

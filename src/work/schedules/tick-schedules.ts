@@ -7,7 +7,7 @@ import { isMillraceError, MillraceError } from '../../base/errors/millrace-error
 import type { Ports } from '../../base/ports/ports.ts'
 import { dueBoundaries } from './due-boundaries.ts'
 import { fireSchedule } from './fire.ts'
-import { nextDueAt, readDue } from './next-due.ts'
+import { readDue } from './next-due.ts'
 import { noteFailure } from './note-failure.ts'
 import { timingOf } from './rows.ts'
 import type { CatchUp, ScheduleTarget } from './schedule.ts'
@@ -61,26 +61,24 @@ export async function tickSchedules(
   ports: Pick<Ports, 'random' | 'log'>,
   options: TickOptions = {},
 ): Promise<Tick> {
-  const { now, at, ours } = await readDue(db)
+  const { now, at, inMs, ours } = await readDue(db)
   if (!ours) return { role: 'foreign', fired: 0, failed: 0, nextDueInMs: null }
-  if (at === null || at > now) {
-    const nextDueInMs = at === null ? null : at.getTime() - now.getTime()
-    return { role: 'idle', fired: 0, failed: 0, nextDueInMs }
-  }
+  if (at === null || at > now) return { role: 'idle', fired: 0, failed: 0, nextDueInMs: inMs }
   const counts = { fired: 0, failed: 0 }
   await loadCalendar()
   const ticking = { db, ports, asOf: now, counts, progressed: false }
   if (await fireAll(ticking, options)) return { role: 'fired', ...counts, nextDueInMs: 0, more: true }
-  const next = await nextDueAt(db)
-  const isLocked = next !== null && next.at <= now && !ticking.progressed && options.signal?.aborted !== true
-  const nextDueInMs = isLocked ? await pauseWhileLocked(ticking, next.at) : (next?.inMs ?? null)
+  const next = await readDue(db)
+  const isLocked =
+    next.at !== null && next.at <= now && !ticking.progressed && options.signal?.aborted !== true
+  const nextDueInMs = isLocked ? await pauseWhileLocked(ticking, next.at!) : next.inMs
   return { role: 'fired', ...counts, nextDueInMs }
 }
 
 /** If the transaction rolls back, it wakes nobody (N6). The pause ends early for other schedules. */
 async function pauseWhileLocked({ db, asOf }: Ticking, dueAt: Date): Promise<number> {
   const pauseMs = Math.min(Math.max(asOf.getTime() - dueAt.getTime(), whileLocked.minMs), whileLocked.maxMs)
-  return Math.min(pauseMs, (await nextDueAt(db, asOf))?.inMs ?? Infinity)
+  return Math.min(pauseMs, (await readDue(db, asOf)).inMs ?? Infinity)
 }
 
 interface Ticking {

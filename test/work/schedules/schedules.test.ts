@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import { expect, it } from 'vitest'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { deleteSchedule, pauseSchedule, resumeSchedule } from '../../../src/work/schedules/change-schedule.ts'
-import { nextDueAt, nextDueStatement } from '../../../src/work/schedules/next-due.ts'
+import { nextDueStatement, readDue } from '../../../src/work/schedules/next-due.ts'
 import { putSchedule } from '../../../src/work/schedules/put-schedule.ts'
 import { getSchedule, listSchedules } from '../../../src/work/schedules/read-schedules.ts'
 import { runNow } from '../../../src/work/schedules/run-now.ts'
@@ -178,18 +178,18 @@ describeOnEveryDriver(
 describeOnEveryDriver('the next due time', (given) => {
   it('is that of the first schedule that is not paused, by the database (Q6)', async () => {
     const { db } = given()
-    expect(await nextDueAt(db)).toBeNull()
+    expect((await readDue(db)).at).toBeNull()
     expect(await tick(db)).toEqual({ role: 'idle', fired: 0, failed: 0, nextDueInMs: null })
     await putSchedule(db, 'paused', intoStream('due', { everyMs: 1000, paused: true }))
     const later = await putSchedule(db, 'later', intoStream('due', { cron: '0 0 1 1 *' }))
     const sooner = await putSchedule(db, 'sooner', intoStream('due', { cron: '0 0 1 * *' }))
     const at = new Date(Math.min(later.nextAt!.getTime(), sooner.nextAt!.getTime()))
-    const due = await nextDueAt(db)
-    expect(due!.at).toEqual(at)
-    expect((await tick(db)).nextDueInMs).toBeGreaterThan(due!.inMs - 10_000)
+    const due = await readDue(db)
+    expect(due.at).toEqual(at)
+    expect((await tick(db)).nextDueInMs).toBeGreaterThan(due.inMs! - 10_000)
     await pauseSchedule(db, 'later')
     await pauseSchedule(db, 'sooner')
-    expect(await nextDueAt(db)).toBeNull()
+    expect((await readDue(db)).at).toBeNull()
   })
 
   it('is the first entry of the index schedules_due', async () => {
