@@ -58,11 +58,6 @@ export type HandlerOf<Data> = (
 /** Options of `work`. */
 export type HandleWorkOptions = Omit<WorkOptions, 'ports' | 'attach'>
 
-/**
- * The fields of messages to send, including those that only received messages have, so that you can send those
- * again.
- */
-
 /** A queue. Every write takes `{ tx }` to become part of your transaction (Q3). */
 export interface QueueHandle<Data> {
   readonly name: string
@@ -263,10 +258,9 @@ export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueH
  */
 export function encodeMessages(messages: readonly MessageOf<unknown>[]): NewMessage[] {
   if (!Array.isArray(messages)) throw invalidInput('messages', 'must be a list of messages')
-  return messages.map((message: MessageOf<unknown>, index) => {
-    const encoded = encode(message, messages.length > 1 ? index : null)
-    return encoded
-  })
+  return messages.map((message: MessageOf<unknown>, index) =>
+    encode(message, messages.length > 1 ? index : null),
+  )
 }
 
 /** @param index the position for error messages; null: a single message */

@@ -31,8 +31,6 @@ export interface Looked {
 
 /** Sends the messages of queues to their targets. */
 export interface Pusher {
-  /** Queues that are being worked on. */
-  readonly active: number
   /**
    * Finds queues with something to send, and starts on those that aren't being worked on here. One statement.
    */
@@ -109,9 +107,6 @@ export function createPusher(options: PusherOptions): Pusher {
   }
 
   return {
-    get active() {
-      return runs.size
-    },
     get mayHaveTargets() {
       return known?.size !== 0
     },

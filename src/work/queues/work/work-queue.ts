@@ -122,9 +122,10 @@ export function workQueue(
   const stop = (): void => stopping.abort()
   if (resolved.signal?.aborted) stop()
   resolved.signal?.addEventListener('abort', stop)
-  const stopped = run(db, queue, handler, resolved, stopping).finally(() =>
-    resolved.signal?.removeEventListener('abort', stop),
-  )
+  const parts = { db, queue, handler, check: checkOutcome, options: resolved, stopping }
+  const stopped = attach(db, queue, resolved, stopping.signal)
+    .then((waker) => waker && runWorker(parts, waker))
+    .finally(() => resolved.signal?.removeEventListener('abort', stop))
   return {
     stopped,
     stop() {
@@ -132,18 +133,6 @@ export function workQueue(
       return stopped
     },
   }
-}
-
-async function run(
-  db: Db,
-  queue: string,
-  handler: MessageHandler,
-  options: ResolvedOptions,
-  stopping: AbortController,
-): Promise<void> {
-  const waker = await attach(db, queue, options, stopping.signal)
-  if (waker !== undefined)
-    await runWorker({ db, queue, handler, check: checkOutcome, options, stopping }, waker)
 }
 
 /** The options of {@link runWorker}. */
