@@ -73,11 +73,7 @@ export async function chooseOptions(
   )
   if ('value' in answer) return answer.value as Choice | null
   if (answer.isUnreadable) return { key, unreadable: cleanText(answer.problem) }
-  parts.ports.log.error(
-    { ...detailsOf(name, event, answer), ...parts.facts },
-    'Could not choose the options of a run, so it has failed',
-  )
-  parts.onFailure?.(answer.error ?? new Error(answer.problem))
+  reportProblem(name, event, answer, parts, 'Could not choose the options of a run, so it has failed')
   return { error: cleanText(answer.problem) }
 }
 
@@ -100,20 +96,18 @@ export async function chooseCancelKey(
     return { key: key as string }
   })
   if ('value' in answer) return answer.value as Choice | null
-  parts.ports.log.error(
-    detailsOf(name, event, answer),
-    'Could not get the key of an event, so it cancels no run',
-  )
-  parts.onFailure?.(answer.error ?? new Error(answer.problem))
+  reportProblem(name, event, answer, parts, 'Could not get the key of an event, so it cancels no run')
   return null
 }
 
-function detailsOf(
+function reportProblem(
   job: string,
   { stream, offset, tenant }: JobEvent,
   { problem, error }: { problem: string; error?: unknown },
-): Record<string, unknown> {
-  return {
+  { ports, facts, onFailure }: CallParts,
+  message: string,
+): void {
+  const details = {
     job,
     stream,
     offset,
@@ -121,6 +115,8 @@ function detailsOf(
     ...(tenant !== null && { tenant }),
     ...(error !== undefined && { err: forLog(error) }),
   }
+  ports.log.error({ ...details, ...facts }, message)
+  onFailure?.(error ?? new Error(problem))
 }
 
 function ask(what: string, chooser: Chooser, event: OfferedEvent, parts: CallParts): Promise<Answer> {
