@@ -5,42 +5,22 @@ import { recur, type RecurringTask } from './recurring.ts'
 /** How often to check if no wakes arrive. */
 const unwokenMs = 600_000
 
-/** The options of {@link startHousekeeping}. */
-export interface HousekeepingSetup {
-  db: Db
-  ports: RecurringTask['ports']
-  notifier: RecurringTask['notifier']
-}
-
-/** The running housekeeping of this process. */
-export interface Housekeeping {
-  /** Waits for the current statement. */
-  stop(): Promise<void>
-}
-
 /**
- * Deletes events after their retention, old attempts and the rest of erased tenants, in the background. It checks a
+ * Deletes events after their retention, old attempts and the rest of erased tenants, until the signal aborts. It checks a
  * minute after the start, after publishes and changes (at most once a minute), and when something becomes old
  * enough. While idle, it sends no statements.
  */
-export function startHousekeeping({ db, ports, notifier }: HousekeepingSetup): Housekeeping {
-  const stopping = new AbortController()
-  const { signal } = stopping
-  const running = recur({
+export function runHousekeeping(
+  db: Db,
+  task: Pick<RecurringTask, 'notifier' | 'ports' | 'signal'>,
+): Promise<void> {
+  return recur({
+    ...task,
     name: 'housekeeping',
-    notifier,
-    ports,
     poll: { minMs: unwokenMs, maxMs: unwokenMs },
-    signal,
-    concerns: afterWrites('s', ports.clock),
+    concerns: afterWrites('s', task.ports.clock),
     restMs: cleanUpPauseMs,
     firstMs: cleanUpPauseMs,
-    run: () => cleanUp(db, 'streams', { ports, signal }),
+    run: () => cleanUp(db, 'streams', task),
   })
-  return {
-    async stop() {
-      stopping.abort()
-      await running
-    },
-  }
 }

@@ -37,22 +37,17 @@ const pauses = { minMs: 1_000, maxMs: 300_000 }
  * Creates the runs for events, and wakes serverless apps when a run is due. It does nothing before the first `start`, so
  * a database without jobs pays nothing for it. `startFormats` is the same for webhooks with a format in code.
  */
-export function serveApps(given: Omit<AppsSetup, 'signal'>): {
+export function serveApps(setup: AppsSetup): {
   start(): void
   startFormats(): void
-  stop(): Promise<void>
+  ended(): Promise<unknown>
 } {
-  const stopping = new AbortController()
-  const setup = { ...given, signal: stopping.signal }
   let loops: Promise<unknown> | undefined
   let forFormats: Promise<void> | undefined
   return {
     start: () => void (loops ??= Promise.all([routeInLoop(setup), wakeInLoop(setup)])),
     startFormats: () => void (forFormats ??= wakeForFormats(setup)),
-    async stop() {
-      stopping.abort()
-      await Promise.all([loops, forFormats])
-    },
+    ended: () => Promise.all([loops, forFormats]),
   }
 }
 

@@ -26,7 +26,7 @@ import type { Sender } from '../../webhooks/sending/sender.ts'
 import { openWarningSender } from '../../webhooks/sending/node-warning-sender.ts'
 import { createNodeSigner } from '../../webhooks/signing/node-sign.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
-import { startHousekeeping } from './housekeeping.ts'
+import { runHousekeeping } from './housekeeping.ts'
 import { memoryBytes } from './memory-bytes.ts'
 import { createMetrics, type Metrics } from './metrics.ts'
 import { openNotifier } from './open-notifier.ts'
@@ -133,9 +133,11 @@ export function startDelivery(given: DeliverySetup): RunningDelivery {
   }
   const isListening = (): boolean => notifier.mode === 'listening'
   const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, isListening, ports, onClaim })
-  const housekeeping = startHousekeeping({ db, ports, notifier })
+  const stopping = new AbortController()
+  const task = { ports, notifier, signal: stopping.signal }
+  const housekeeping = runHousekeeping(db, task)
   const { poll, rootKey } = settings
-  const apps = serveApps({ db, ports, notifier, poll, rootKey, formatKeys, onRouted: setup.onRouted })
+  const apps = serveApps({ ...task, db, poll, rootKey, formatKeys, onRouted: setup.onRouted })
   const push = startPush({
     ...{ ...sending, db, notifier, bounds, onTime: clock.learn },
     poll,
@@ -156,7 +158,8 @@ export function startDelivery(given: DeliverySetup): RunningDelivery {
       presence.stop()
       waker.close()
       const pushed = push.stop(order)
-      await Promise.all([claiming, housekeeping.stop(), apps.stop()])
+      stopping.abort()
+      await Promise.all([claiming, housekeeping, apps.ended()])
       const onCutOff = (webhooks: string[]): void =>
         ports.log.warn({ webhooks }, 'Cut off deliveries at the end of graceMs; they will be sent again')
       await Promise.all([

@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'
-import { startHousekeeping, type Housekeeping } from '../../../src/runtime/node/housekeeping.ts'
+import { runHousekeeping } from '../../../src/runtime/node/housekeeping.ts'
 import { configureStream } from '../../../src/events/streams/configure-stream.ts'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
 import { readEvents } from '../../../src/events/streams/read-events.ts'
@@ -25,7 +25,7 @@ let stream = ''
 let count = 0
 let clock: DrivenClock
 let spy: CountingDb
-let housekeeping: Housekeeping
+let stop: () => Promise<void>
 const listeners = new Set<(subject: 'all' | `s${number}` | `q${number}`) => void>()
 
 beforeAll(async () => {
@@ -42,13 +42,14 @@ beforeEach(() => {
   spy = countStatements(db)
 })
 afterEach(async () => {
-  await housekeeping.stop()
+  await stop()
   await configureStream(db, stream, { ageMs: null, count: null })
 })
 
 function start(mode: WakeMode = 'listening'): void {
-  housekeeping = startHousekeeping({
-    db: spy.db,
+  const stopping = new AbortController()
+  const running = runHousekeeping(spy.db, {
+    signal: stopping.signal,
     ports: { clock, log: silentLog, random: Math.random },
     notifier: {
       mode,
@@ -61,6 +62,7 @@ function start(mode: WakeMode = 'listening'): void {
       },
     },
   })
+  stop = () => (stopping.abort(), running)
 }
 
 const wake = (subject: 's1' | 'q1' = 's1'): void => listeners.forEach((listener) => listener(subject))
@@ -229,7 +231,7 @@ describe('housekeeping', () => {
     await publish({ count: 1 })
     wake()
     await clock.advance(minuteMs)
-    await housekeeping.stop()
+    await stop()
     expect(asked).toBe(answered)
     const made = spy.statements.length
     wake()
