@@ -48,14 +48,6 @@ export interface LeaseKeeper {
   close(): void
 }
 
-interface Entry extends InHand {
-  /** Local time at which the lease may expire. */
-  endsAt: number
-  /** Local time at which to extend it, when half of it has passed. */
-  extendAt: number
-  settling: boolean
-}
-
 interface KeeperParts {
   db: Db
   queue: string
@@ -103,7 +95,7 @@ export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
   }
   return {
     hold(messages, claimedAt) {
-      const held = messages.map((message) => new LazyEntry(message, claimedAt))
+      const held = messages.map((message) => new Entry(message, claimedAt))
       for (const entry of held) entries.set(entry.message.id, entry)
       if (parts.fixedLeases !== true) arm(held)
       // the news of a cancellation can overtake the answer to the claim
@@ -135,9 +127,11 @@ export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
  * Few handlers use their signal, and creating it costs more than anything else about a message. So it is created on
  * demand.
  */
-class LazyEntry implements Entry {
+class Entry implements InHand {
   readonly message: ClaimedMessage
+  /** Local time at which the lease may expire. */
   endsAt = 0
+  /** Local time at which to extend it, when half of it has passed. */
   extendAt = 0
   settling = false
   handling: Promise<Outcome> | undefined
