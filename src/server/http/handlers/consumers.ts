@@ -15,88 +15,59 @@ import { retryConsumer } from '../../../work/consumers/retry.ts'
 import { readJsonObject, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageRange, pageResponse, readPage, waitMsOf } from './read.ts'
-import type { Handler, Handlers, QueueChanged } from '../resource.ts'
+import type { Handlers } from '../resource.ts'
 import type { RouteContext } from '../route-context.ts'
 import { viewOf } from '../tenant-view.ts'
 
 export function consumerHandlers(options: AppOptions): Handlers<typeof consumerRoutes> {
+  const { db, ports } = options
   return {
-    'GET /v1/streams/:stream/consumers/:consumer': getConsumer(options),
-    'PUT /v1/streams/:stream/consumers/:consumer': saveConsumer(options),
-    'DELETE /v1/streams/:stream/consumers/:consumer': removeConsumer(options),
-    'POST /v1/streams/:stream/consumers/:consumer/seek': seekConsumer(options),
-    'POST /v1/streams/:stream/consumers/:consumer/rebuild': rebuild(options),
-    'POST /v1/streams/:stream/consumers/:consumer/retry': retry(options),
-    'GET /v1/streams/:stream/consumers/:consumer/events': readConsumer(options),
-  }
-}
-
-/** The saved offset; 0 if none was saved. */
-function getConsumer({ db }: AppOptions): Handler<'GET /v1/streams/:stream/consumers/:consumer'> {
-  return async (c) => {
-    return c.json({ offset: viewOf(c).offsets.show(await getOffset(db, consumerOf(c))) })
-  }
-}
-
-/** Saves an offset, and returns the saved one. It never moves back (S3), and with `from` only from there (S10). */
-function saveConsumer({
-  db,
-}: AppOptions): Handler<'PUT /v1/streams/:stream/consumers/:consumer', QueueChanged> {
-  return async (c) => {
-    const { offset, from } = parseBody(saveOffsetBody, await readJsonObject(c.req.raw))
-    const { show, find } = viewOf(c).offsets
-    let hasTarget = false
-    const options = { from: find(from), onManaged: () => (hasTarget = true) }
-    const saved = await saveOffset(db, consumerOf(c), find(offset), options)
-    return { response: c.json({ offset: show(saved) }), hasTarget }
-  }
-}
-
-function seekConsumer({ db }: AppOptions): Handler<'POST /v1/streams/:stream/consumers/:consumer/seek'> {
-  return async (c) => {
-    const { offset } = parseBody(offsetBody, await readJsonObject(c.req.raw))
-    const { show, find } = viewOf(c).offsets
-    return c.json({ offset: show(await seekOffset(db, consumerOf(c), find(offset))) })
-  }
-}
-
-function rebuild({ db, ports }: AppOptions): Handler<'POST /v1/streams/:stream/consumers/:consumer/rebuild'> {
-  return async (c) => {
-    const { force = false } = parseBody(rebuildBody, await readOptionalObject(c.req.raw))
-    return c.json({ offset: await rebuildConsumer(db, consumerOf(c), force, ports.log) })
-  }
-}
-
-function retry({ db }: AppOptions): Handler<'POST /v1/streams/:stream/consumers/:consumer/retry'> {
-  return async (c) => c.json({ retried: await retryConsumer(db, consumerOf(c)) })
-}
-
-function removeConsumer({ db }: AppOptions): Handler<'DELETE /v1/streams/:stream/consumers/:consumer'> {
-  return async (c) => {
-    const id = consumerOf(c)
-    if (await deleteConsumer(db, id)) return c.body(null, 204)
-    throw new MillraceError('NOT_FOUND', `the stream "${id.stream}" has no consumer "${id.consumer}"`)
-  }
-}
-
-/** Reads the events after the saved offset, without saving. With `wait`, it waits for one like a stream's long poll. */
-function readConsumer(options: AppOptions): Handler<'GET /v1/streams/:stream/consumers/:consumer/events'> {
-  const { db } = options
-  return async (c, query) => {
-    const range = pageRange(query)
-    const id = consumerOf(c)
-    const read = (waitMs: number) =>
-      readAtOffset(db, id, (after) =>
-        readPage(c, options, { stream: id.stream, range: { ...range, after }, waitMs }),
-      )
-    const waitMs = waitMsOf(query)
-    let page = await read(waitMs)
-    // saving a page from before a seek would undo it
-    if (waitMs > 0 && (await getOffset(db, id)) !== page.after) page = await read(0)
-    return pageResponse(c, options, page, page.after, {
-      after: viewOf(c).offsets.show(page.after),
-      missed: page.missed,
-    })
+    /** The saved offset; 0 if none was saved. */
+    async 'GET /v1/streams/:stream/consumers/:consumer'(c) {
+      return c.json({ offset: viewOf(c).offsets.show(await getOffset(db, consumerOf(c))) })
+    },
+    /** Saves an offset, and returns the saved one. It never moves back (S3), and with `from` only from there (S10). */
+    async 'PUT /v1/streams/:stream/consumers/:consumer'(c) {
+      const { offset, from } = parseBody(saveOffsetBody, await readJsonObject(c.req.raw))
+      const { show, find } = viewOf(c).offsets
+      let hasTarget = false
+      const saving = { from: find(from), onManaged: () => (hasTarget = true) }
+      const saved = await saveOffset(db, consumerOf(c), find(offset), saving)
+      return { response: c.json({ offset: show(saved) }), hasTarget }
+    },
+    async 'DELETE /v1/streams/:stream/consumers/:consumer'(c) {
+      const id = consumerOf(c)
+      if (await deleteConsumer(db, id)) return c.body(null, 204)
+      throw new MillraceError('NOT_FOUND', `the stream "${id.stream}" has no consumer "${id.consumer}"`)
+    },
+    async 'POST /v1/streams/:stream/consumers/:consumer/seek'(c) {
+      const { offset } = parseBody(offsetBody, await readJsonObject(c.req.raw))
+      const { show, find } = viewOf(c).offsets
+      return c.json({ offset: show(await seekOffset(db, consumerOf(c), find(offset))) })
+    },
+    async 'POST /v1/streams/:stream/consumers/:consumer/rebuild'(c) {
+      const { force = false } = parseBody(rebuildBody, await readOptionalObject(c.req.raw))
+      return c.json({ offset: await rebuildConsumer(db, consumerOf(c), force, ports.log) })
+    },
+    'POST /v1/streams/:stream/consumers/:consumer/retry': async (c) =>
+      c.json({ retried: await retryConsumer(db, consumerOf(c)) }),
+    /** Reads the events after the saved offset, without saving. With `wait`, it waits for one like a stream's long poll. */
+    async 'GET /v1/streams/:stream/consumers/:consumer/events'(c, query) {
+      const range = pageRange(query)
+      const id = consumerOf(c)
+      const read = (waitMs: number) =>
+        readAtOffset(db, id, (after) =>
+          readPage(c, options, { stream: id.stream, range: { ...range, after }, waitMs }),
+        )
+      const waitMs = waitMsOf(query)
+      let page = await read(waitMs)
+      // saving a page from before a seek would undo it
+      if (waitMs > 0 && (await getOffset(db, id)) !== page.after) page = await read(0)
+      return pageResponse(c, options, page, page.after, {
+        after: viewOf(c).offsets.show(page.after),
+        missed: page.missed,
+      })
+    },
   }
 }
 

@@ -16,29 +16,42 @@ import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
-import type { Handler, Handlers } from '../resource.ts'
+import type { Handlers } from '../resource.ts'
 import { ownTenant, viewOf, type View } from '../tenant-view.ts'
 import { actorWithUser } from '../actor.ts'
 
-export function keyHandlers(options: AppOptions, gate: Gate): Handlers<typeof keyRoutes> {
+export function keyHandlers({ db }: AppOptions, gate: Gate): Handlers<typeof keyRoutes> {
   return {
-    'POST /v1/keys': create(options),
-    'GET /v1/keys': list(options),
-    'PATCH /v1/keys/:id': update(options, gate),
-    'DELETE /v1/keys/:id': revoke(options, gate),
-  }
-}
-
-function create({ db }: AppOptions): Handler<'POST /v1/keys'> {
-  return async (c) => {
-    const body = await readJsonObject(c.req.raw)
-    assertTenantOrAll(body)
-    const wanted = parseBody(keyBody, body)
-    const { grant, subject } = c.caller
-    assertOwnScopes(grant, wanted.scopes)
-    // a key that was revoked or changed a moment ago in another process leaves none behind
-    const by = subject === 'root' ? null : versionOf(subject, grant)
-    return c.json(await createKey(dbOf(c, db), ownKey(viewOf(c), wanted), { by }), 201)
+    async 'POST /v1/keys'(c) {
+      const body = await readJsonObject(c.req.raw)
+      assertTenantOrAll(body)
+      const wanted = parseBody(keyBody, body)
+      const { grant, subject } = c.caller
+      assertOwnScopes(grant, wanted.scopes)
+      // a key that was revoked or changed a moment ago in another process leaves none behind
+      const by = subject === 'root' ? null : versionOf(subject, grant)
+      return c.json(await createKey(dbOf(c, db), ownKey(viewOf(c), wanted), { by }), 201)
+    },
+    async 'GET /v1/keys'(c, query) {
+      const ofTenant = tenantField(single(query, 'tenant'))
+      assertTenantOrAll(ofTenant)
+      const range = { after: single(query, 'cursor'), limit: pageLimit(query), ...ofTenant }
+      return c.json(await listKeys(db, range, viewOf(c).limits))
+    },
+    async 'PATCH /v1/keys/:id'(c) {
+      const change = parseBody(keyChangeBody, await readJsonObject(c.req.raw))
+      assertOwnScopes(c.caller.grant, change.scopes ?? [])
+      const key = await updateKey(db, c.req.param('id'), change, { by: actorWithUser(c) })
+      gate.forget()
+      return c.json(key)
+    },
+    async 'DELETE /v1/keys/:id'(c) {
+      const { tenant, limits: within } = viewOf(c)
+      if (!(await revokeKey(db, c.req.param('id'), { tenant, within, by: actorWithUser(c) })))
+        throw noSuchKey()
+      gate.forget()
+      return c.body(null, 204)
+    },
   }
 }
 
@@ -68,32 +81,4 @@ function ownKey(view: View, wanted: NewKey): NewKey {
     )
   for (const stream of streams ?? [streamPrefix!]) assertReachesStream(limits, stream)
   return own
-}
-
-function list({ db }: AppOptions): Handler<'GET /v1/keys'> {
-  return async (c, query) => {
-    const ofTenant = tenantField(single(query, 'tenant'))
-    assertTenantOrAll(ofTenant)
-    const range = { after: single(query, 'cursor'), limit: pageLimit(query), ...ofTenant }
-    return c.json(await listKeys(db, range, viewOf(c).limits))
-  }
-}
-
-function update({ db }: AppOptions, gate: Gate): Handler<'PATCH /v1/keys/:id'> {
-  return async (c) => {
-    const change = parseBody(keyChangeBody, await readJsonObject(c.req.raw))
-    assertOwnScopes(c.caller.grant, change.scopes ?? [])
-    const key = await updateKey(db, c.req.param('id'), change, { by: actorWithUser(c) })
-    gate.forget()
-    return c.json(key)
-  }
-}
-
-function revoke({ db }: AppOptions, gate: Gate): Handler<'DELETE /v1/keys/:id'> {
-  return async (c) => {
-    const { tenant, limits: within } = viewOf(c)
-    if (!(await revokeKey(db, c.req.param('id'), { tenant, within, by: actorWithUser(c) }))) throw noSuchKey()
-    gate.forget()
-    return c.body(null, 204)
-  }
 }

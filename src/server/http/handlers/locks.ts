@@ -13,68 +13,48 @@ import type { AppOptions } from '../context.ts'
 import { inPlace } from '../places.ts'
 import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
-import type { Handler, Handlers } from '../resource.ts'
+import type { Handlers } from '../resource.ts'
 import type { RouteContext } from '../route-context.ts'
 
 /** The same limit as for reads that wait, because proxies close silent connections. */
 export const maxWaitMs = 30_000
 
-export function lockHandlers(options: AppOptions): Handlers<typeof lockRoutes> {
+export function lockHandlers({ db, ports }: AppOptions): Handlers<typeof lockRoutes> {
   return {
-    'GET /v1/locks': listAll(options),
-    'POST /v1/locks/:name': acquire(options),
-    'PUT /v1/locks/:name': renew(options),
-    'DELETE /v1/locks/:name': giveBack(options),
-    'GET /v1/locks/:name': show(options),
-  }
-}
-
-function listAll({ db }: AppOptions): Handler<'GET /v1/locks'> {
-  return async (c, query) => {
-    const limit = pageLimit(query)
-    const found = await listLocks(db, { after: single(query, 'cursor') ?? '', limit: limit + 1 })
-    const { page: locks, next } = pageOf(found, limit, ({ name }) => name)
-    return c.json({ locks, next })
-  }
-}
-
-function acquire({ db, ports }: AppOptions): Handler<'POST /v1/locks/:name'> {
-  return async (c) => {
-    const wanted = parseBody(acquireBody, await readJsonObject(c.req.raw))
-    if ((wanted.waitMs ?? 0) > maxWaitMs) throw invalidInput('waitMs', `must be at most ${maxWaitMs}`)
-    const name = c.req.param('name')
-    const lock = await inPlace(c, wanted.waitMs, (signal) =>
-      acquireLock(dbOf(c, db), ports, name, { ...wanted, signal }),
-    )
-    if (lock === null) throw new MillraceError('CONFLICT', `another client holds the lock "${name}"`)
-    return c.json(lock)
-  }
-}
-
-function renew({ db }: AppOptions): Handler<'PUT /v1/locks/:name'> {
-  return async (c) => {
-    const name = nameOf(c)
-    const { token, ttlMs } = parseBody(renewBody, await readJsonObject(c.req.raw))
-    const until = await renewLock(db, { name, token }, { ttlMs })
-    if (until === null) throw lockLost(name)
-    return c.json({ until })
-  }
-}
-
-function giveBack({ db }: AppOptions): Handler<'DELETE /v1/locks/:name'> {
-  return async (c) => {
-    const name = nameOf(c)
-    const { token } = parseBody(releaseBody, await readJsonObject(c.req.raw))
-    if (!(await releaseLock(db, { name, token }))) throw lockLost(name)
-    return c.body(null, 204)
-  }
-}
-
-/** If a lock was never acquired, or not lately, it counts as free. */
-function show({ db }: AppOptions): Handler<'GET /v1/locks/:name'> {
-  return async (c) => {
-    const name = c.req.param('name')
-    return c.json((await readLock(db, name)) ?? { name, held: false, fence: null, until: null })
+    async 'GET /v1/locks'(c, query) {
+      const limit = pageLimit(query)
+      const found = await listLocks(db, { after: single(query, 'cursor') ?? '', limit: limit + 1 })
+      const { page: locks, next } = pageOf(found, limit, ({ name }) => name)
+      return c.json({ locks, next })
+    },
+    async 'POST /v1/locks/:name'(c) {
+      const wanted = parseBody(acquireBody, await readJsonObject(c.req.raw))
+      if ((wanted.waitMs ?? 0) > maxWaitMs) throw invalidInput('waitMs', `must be at most ${maxWaitMs}`)
+      const name = c.req.param('name')
+      const lock = await inPlace(c, wanted.waitMs, (signal) =>
+        acquireLock(dbOf(c, db), ports, name, { ...wanted, signal }),
+      )
+      if (lock === null) throw new MillraceError('CONFLICT', `another client holds the lock "${name}"`)
+      return c.json(lock)
+    },
+    async 'PUT /v1/locks/:name'(c) {
+      const name = nameOf(c)
+      const { token, ttlMs } = parseBody(renewBody, await readJsonObject(c.req.raw))
+      const until = await renewLock(db, { name, token }, { ttlMs })
+      if (until === null) throw lockLost(name)
+      return c.json({ until })
+    },
+    async 'DELETE /v1/locks/:name'(c) {
+      const name = nameOf(c)
+      const { token } = parseBody(releaseBody, await readJsonObject(c.req.raw))
+      if (!(await releaseLock(db, { name, token }))) throw lockLost(name)
+      return c.body(null, 204)
+    },
+    /** If a lock was never acquired, or not lately, it counts as free. */
+    async 'GET /v1/locks/:name'(c) {
+      const name = c.req.param('name')
+      return c.json((await readLock(db, name)) ?? { name, held: false, fence: null, until: null })
+    },
   }
 }
 

@@ -42,11 +42,36 @@ type MessageContext = RouteContext<'/v1/queues/:queue/messages/:id'>
 export function queueMessageHandlers(options: AppOptions): Handlers<typeof queueMessageRoutes> {
   const { db } = options
   return {
-    'POST /v1/queues/:queue/messages': send(options),
-    'GET /v1/queues/:queue/messages': peek(options),
-    'GET /v1/queues/:queue/messages/:id': show(options),
-    'PATCH /v1/queues/:queue/messages/:id': change(options),
-    'DELETE /v1/queues/:queue/messages/:id': cancel(options),
+    async 'POST /v1/queues/:queue/messages'(c) {
+      const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+      const { messages, single } = parseMessages(text)
+      const sent = await sendMessages(dbOf(c, db), c.req.param('queue'), messages, {
+        traceparent: c.req.header('traceparent'),
+      })
+      return c.json(single ? sent.messages[0] : { messages: sent.messages }, 201)
+    },
+    /** Shows messages that are waiting or being processed, without claiming them. */
+    async 'GET /v1/queues/:queue/messages'(c, query) {
+      const state = (single(query, 'state') ?? defaultPeekState) as WaitingState
+      const found = await peekMessages(db, c.req.param('queue'), state, { limit: integer(query, 'limit') })
+      return jsonText(c, `{"messages":[${found.map(withData).join(',')}]}`)
+    },
+    'GET /v1/queues/:queue/messages/:id': async (c) => jsonText(c, withData(await messageOf(db, c))),
+    async 'PATCH /v1/queues/:queue/messages/:id'(c) {
+      const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+      const wanted = parseMessageChange(text)
+      if (!(await updateMessage(db, c.req.param('queue'), numberOf(c), wanted)))
+        throw notWaiting(
+          await messageOf(db, c),
+          ', or is a run whose input is fixed by its steps, its source or its table',
+        )
+      return jsonText(c, withData(await afterWrite(messageOf(db, c))))
+    },
+    async 'DELETE /v1/queues/:queue/messages/:id'(c) {
+      const [cancelled] = await cancelMessages(db, c.req.param('queue'), [numberOf(c)])
+      if (cancelled !== true) throw notWaiting(await messageOf(db, c))
+      return c.body(null, 204)
+    },
     'POST /v1/queues/:queue/claim': claim(options),
     'POST /v1/queues/:queue/ack': settleEach(heldBody, async (...given) =>
       toHeld(await ackMessages(db, ...given)),
@@ -58,24 +83,17 @@ export function queueMessageHandlers(options: AppOptions): Handlers<typeof queue
       const outcomes = await retryMessages(db, ...given)
       return outcomes.map((outcome) => ({ held: outcome !== 'lost', dead: outcome === 'dead' }))
     }),
-    'POST /v1/queues/:queue/extend': extend(options),
+    /** `?leaseMs=` is the time from now on. Default: the time of each message. */
+    async 'POST /v1/queues/:queue/extend'(c, query) {
+      const leaseMs = integer(query, 'leaseMs')
+      const items = await readItems(c.req.raw, heldBody)
+      const leases = await extendMessages(db, c.req.param('queue'), items, { leaseMs })
+      return c.json({ results: results(items, toHeld(leases)) })
+    },
     'POST /v1/queues/:queue/fail': settleEach(failBody, async (...given) =>
       toHeld(await failMessages(db, ...given)),
     ),
   }
-}
-
-/** Shows messages that are waiting or being processed, without claiming them. */
-function peek({ db }: AppOptions): Handler<'GET /v1/queues/:queue/messages'> {
-  return async (c, query) => {
-    const state = (single(query, 'state') ?? defaultPeekState) as WaitingState
-    const found = await peekMessages(db, c.req.param('queue'), state, { limit: integer(query, 'limit') })
-    return jsonText(c, `{"messages":[${found.map(withData).join(',')}]}`)
-  }
-}
-
-function show({ db }: AppOptions): Handler<'GET /v1/queues/:queue/messages/:id'> {
-  return async (c) => jsonText(c, withData(await messageOf(db, c)))
 }
 
 /** @throws NOT_FOUND */
@@ -89,40 +107,8 @@ function numberOf(c: MessageContext): number {
   return integerOf(c.req.param('id'), 'id', 0)
 }
 
-function change(options: AppOptions): Handler<'PATCH /v1/queues/:queue/messages/:id'> {
-  return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
-    const wanted = parseMessageChange(text)
-    if (!(await updateMessage(options.db, c.req.param('queue'), numberOf(c), wanted)))
-      throw notWaiting(
-        await messageOf(options.db, c),
-        ', or is a run whose input is fixed by its steps, its source or its table',
-      )
-    return jsonText(c, withData(await afterWrite(messageOf(options.db, c))))
-  }
-}
-
-function cancel({ db }: AppOptions): Handler<'DELETE /v1/queues/:queue/messages/:id'> {
-  return async (c) => {
-    const [cancelled] = await cancelMessages(db, c.req.param('queue'), [numberOf(c)])
-    if (cancelled !== true) throw notWaiting(await messageOf(db, c))
-    return c.body(null, 204)
-  }
-}
-
 function notWaiting({ id }: WaitingMessage, orElse = ''): MillraceError {
   return new MillraceError('CONFLICT', `message ${id} is being processed${orElse}`)
-}
-
-function send(options: AppOptions): Handler<'POST /v1/queues/:queue/messages'> {
-  return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
-    const { messages, single } = parseMessages(text)
-    const sent = await sendMessages(dbOf(c, options.db), c.req.param('queue'), messages, {
-      traceparent: c.req.header('traceparent'),
-    })
-    return c.json(single ? sent.messages[0] : { messages: sent.messages }, 201)
-  }
 }
 
 /** Settles messages, and returns the result for each. */
@@ -141,16 +127,6 @@ function settleEach<Item extends Held>(
     let hasTarget = false
     const outcomes = await run(c.req.param('queue') ?? '', items, { onTarget: () => (hasTarget = true) })
     return { response: c.json({ results: results(items, outcomes) }), hasTarget }
-  }
-}
-
-/** `?leaseMs=` is the time from now on. Default: the time of each message. */
-function extend(options: AppOptions): Handler<'POST /v1/queues/:queue/extend'> {
-  return async (c, query) => {
-    const leaseMs = integer(query, 'leaseMs')
-    const items = await readItems(c.req.raw, heldBody)
-    const leases = await extendMessages(options.db, c.req.param('queue'), items, { leaseMs })
-    return c.json({ results: results(items, toHeld(leases)) })
   }
 }
 

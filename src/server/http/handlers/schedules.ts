@@ -10,7 +10,7 @@ import { getSchedule, listSchedules, noSchedule } from '../../../work/schedules/
 import { timingOf } from '../../../work/schedules/rows.ts'
 import { boundariesFrom } from '../../../work/schedules/timing.ts'
 import { runNow } from '../../../work/schedules/run-now.ts'
-import type { NewSchedule, Schedule } from '../../../work/schedules/schedule.ts'
+import type { NewSchedule } from '../../../work/schedules/schedule.ts'
 import { isLongerThan } from '../../../base/errors/text.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
 import { dataBodyBytes, maxDataBytes, readBody, readOptionalObject } from '../body.ts'
@@ -21,38 +21,38 @@ import type { Handler, Handlers } from '../resource.ts'
 import { jsonText, withData } from '../verbatim.ts'
 import type { RouteContext } from '../route-context.ts'
 
-export function scheduleHandlers(options: AppOptions): Handlers<typeof scheduleRoutes> {
-  const { db } = options
+export function scheduleHandlers({ db }: AppOptions): Handlers<typeof scheduleRoutes> {
   return {
-    'GET /v1/schedules': list(options),
-    'PUT /v1/schedules/:name': put(options),
-    'GET /v1/schedules/:name': show(options),
-    'DELETE /v1/schedules/:name': remove(options),
-    'POST /v1/schedules/:name/pause': act(async (name) => scheduleText(await pauseSchedule(db, name))),
-    'POST /v1/schedules/:name/resume': act(async (name) => scheduleText(await resumeSchedule(db, name))),
+    async 'GET /v1/schedules'(c, query) {
+      const after = single(query, 'cursor')
+      if (after !== undefined) assertReadableName('cursor', after)
+      const { schedules, next } = await listSchedules(db, { after, limit: pageLimit(query) })
+      return jsonText(
+        c,
+        `{"schedules":[${schedules.map(withData).join(',')}],"next":${JSON.stringify(next)}}`,
+      )
+    },
+    async 'PUT /v1/schedules/:name'(c) {
+      const body = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+      const schedule = parseSchedule(body.text)
+      const stored = await putSchedule(db, c.req.param('name'), schedule)
+      const answer = { ...stored, nextTimes: boundariesFrom(timingOf(stored), stored.nextAt, 3) }
+      return jsonText(c, withData(answer))
+    },
+    async 'GET /v1/schedules/:name'(c) {
+      const name = nameOf(c.req.param('name'))
+      const schedule = await getSchedule(db, name)
+      if (schedule === null) throw noSchedule(name)
+      return jsonText(c, withData(schedule))
+    },
+    async 'DELETE /v1/schedules/:name'(c) {
+      const name = nameOf(c.req.param('name'))
+      if (!(await deleteSchedule(db, name))) throw noSchedule(name)
+      return c.body(null, 204)
+    },
+    'POST /v1/schedules/:name/pause': act(async (name) => withData(await pauseSchedule(db, name))),
+    'POST /v1/schedules/:name/resume': act(async (name) => withData(await resumeSchedule(db, name))),
     'POST /v1/schedules/:name/run': act(async (name, c) => JSON.stringify(await runNow(dbOf(c, db), name))),
-  }
-}
-
-function list({ db }: AppOptions): Handler<'GET /v1/schedules'> {
-  return async (c, query) => {
-    const after = single(query, 'cursor')
-    if (after !== undefined) assertReadableName('cursor', after)
-    const { schedules, next } = await listSchedules(db, { after, limit: pageLimit(query) })
-    return jsonText(
-      c,
-      `{"schedules":[${schedules.map(scheduleText).join(',')}],"next":${JSON.stringify(next)}}`,
-    )
-  }
-}
-
-function put(options: AppOptions): Handler<'PUT /v1/schedules/:name'> {
-  return async (c) => {
-    const body = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
-    const schedule = parseSchedule(body.text)
-    const stored = await putSchedule(options.db, c.req.param('name'), schedule)
-    const answer = { ...stored, nextTimes: boundariesFrom(timingOf(stored), stored.nextAt, 3) }
-    return jsonText(c, scheduleText(answer))
   }
 }
 
@@ -64,23 +64,6 @@ function parseSchedule(body: string): NewSchedule {
   const dataText = members.get('data') ?? ''
   if (isLongerThan(dataText, maxDataBytes)) throw tooLarge('data', maxDataBytes)
   return { ...rest, dataText }
-}
-
-function show({ db }: AppOptions): Handler<'GET /v1/schedules/:name'> {
-  return async (c) => {
-    const name = nameOf(c.req.param('name'))
-    const schedule = await getSchedule(db, name)
-    if (schedule === null) throw noSchedule(name)
-    return jsonText(c, scheduleText(schedule))
-  }
-}
-
-function remove({ db }: AppOptions): Handler<'DELETE /v1/schedules/:name'> {
-  return async (c) => {
-    const name = nameOf(c.req.param('name'))
-    if (!(await deleteSchedule(db, name))) throw noSchedule(name)
-    return c.body(null, 204)
-  }
 }
 
 /** An action whose body is missing or an empty object. */
@@ -95,8 +78,4 @@ function act(run: (name: string, c: RouteContext) => Promise<string>): Handler<s
 function nameOf(name: string): string {
   assertReadableName('schedule', name)
   return name
-}
-
-function scheduleText(schedule: Schedule): string {
-  return withData(schedule)
 }

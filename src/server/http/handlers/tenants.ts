@@ -15,50 +15,38 @@ import type { Handler, Handlers } from '../resource.ts'
 import { actorWithUser } from '../actor.ts'
 import type { Actor } from '../../../base/api/history.ts'
 
-export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof tenantRoutes> {
-  const { db, ports } = options
+export function tenantHandlers(
+  { db, ports, shutdown }: AppOptions,
+  gate: Gate,
+): Handlers<typeof tenantRoutes> {
   return {
-    'GET /v1/tenants': list(options),
-    'GET /v1/tenants/:tenant': show(options),
-    'PUT /v1/tenants/:tenant': put(options),
+    async 'GET /v1/tenants'(c, query) {
+      return c.json(
+        await listTenants(db, { cursor: single(query, 'cursor'), limit: integer(query, 'limit') }),
+      )
+    },
+    'GET /v1/tenants/:tenant': async (c) => c.json(await getTenant(db, c.req.param('tenant'))),
+    async 'PUT /v1/tenants/:tenant'(c) {
+      const input = parseBody(tenantBody, await readOptionalObject(c.req.raw))
+      return c.json(await putTenant(db, c.req.param('tenant'), input))
+    },
     'GET /v1/tenants/:tenant/erasure-preview': async (c) =>
       c.json(await previewErasure(db, c.req.param('tenant'))),
-    'DELETE /v1/tenants/:tenant': erase(options, gate),
+    /**
+     * Returns 200 when everything is deleted, or 202 if that takes too long for a request: then housekeeping continues.
+     */
+    async 'DELETE /v1/tenants/:tenant'(c) {
+      const gone = c.req.raw.signal
+      const signal = shutdown === undefined ? gone : AbortSignal.any([gone, shutdown])
+      const erasure = await eraseTenant(db, c.req.param('tenant'), { clock: ports.clock, signal })
+      gate.forget()
+      return c.json(erasure, erasure.done ? 200 : 202)
+    },
     'POST /v1/tenants/:tenant/suspend': act((tenant, by) =>
       suspendTenant(db, tenant, { clock: ports.clock, by }),
     ),
     'POST /v1/tenants/:tenant/resume': act((tenant, by) => resumeTenant(db, tenant, { by })),
     'POST /v1/tenants/:tenant/revoke-links': act((tenant) => revokeLinks(db, tenant).finally(gate.forget)),
-  }
-}
-
-function list({ db }: AppOptions): Handler<'GET /v1/tenants'> {
-  return async (c, query) => {
-    return c.json(await listTenants(db, { cursor: single(query, 'cursor'), limit: integer(query, 'limit') }))
-  }
-}
-
-function show({ db }: AppOptions): Handler<'GET /v1/tenants/:tenant'> {
-  return async (c) => c.json(await getTenant(db, c.req.param('tenant')))
-}
-
-function put({ db }: AppOptions): Handler<'PUT /v1/tenants/:tenant'> {
-  return async (c) => {
-    const input = parseBody(tenantBody, await readOptionalObject(c.req.raw))
-    return c.json(await putTenant(db, c.req.param('tenant'), input))
-  }
-}
-
-/**
- * Returns 200 when everything is deleted, or 202 if that takes too long for a request: then housekeeping continues.
- */
-function erase({ db, ports, shutdown }: AppOptions, gate: Gate): Handler<'DELETE /v1/tenants/:tenant'> {
-  return async (c) => {
-    const gone = c.req.raw.signal
-    const signal = shutdown === undefined ? gone : AbortSignal.any([gone, shutdown])
-    const erasure = await eraseTenant(db, c.req.param('tenant'), { clock: ports.clock, signal })
-    gate.forget()
-    return c.json(erasure, erasure.done ? 200 : 202)
   }
 }
 

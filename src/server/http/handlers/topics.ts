@@ -13,61 +13,41 @@ import type { AppOptions } from '../context.ts'
 import { parseMessages } from '../message-body.ts'
 import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
-import type { Handler, Handlers } from '../resource.ts'
+import type { Handlers } from '../resource.ts'
 
-export function topicHandlers(options: AppOptions): Handlers<typeof topicRoutes> {
+export function topicHandlers({ db }: AppOptions): Handlers<typeof topicRoutes> {
   return {
-    'GET /v1/topics': list(options),
-    'GET /v1/topics/:topic': show(options),
-    'POST /v1/topics/:topic/messages': publish(options),
-    'PUT /v1/topics/:topic/queues/:queue': bind(options),
-    'DELETE /v1/topics/:topic/queues/:queue': unbind(options),
-  }
-}
-
-function list({ db }: AppOptions): Handler<'GET /v1/topics'> {
-  return async (c, query) => {
-    const limit = pageLimit(query)
-    const found = await listTopics(db, { after: single(query, 'cursor'), limit: limit + 1 })
-    const { page: topics, next } = pageOf(found, limit, ({ topic }) => topic)
-    return c.json({ topics, next })
-  }
-}
-
-/** A topic without bound queues isn't an error. */
-function show({ db }: AppOptions): Handler<'GET /v1/topics/:topic'> {
-  return async (c, query) => {
-    const [topic, limit] = [c.req.param('topic'), pageLimit(query)]
-    const found = await listBoundQueues(db, topic, { after: single(query, 'cursor'), limit: limit + 1 })
-    const { page: queues, next } = pageOf(found, limit, (queue) => queue)
-    return c.json({ topic, queues, next })
-  }
-}
-
-function publish(options: AppOptions): Handler<'POST /v1/topics/:topic/messages'> {
-  return async (c) => {
-    const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
-    const { messages } = parseMessages(text)
-    const { queueIds, sent } = await publishToTopic(dbOf(c, options.db), c.req.param('topic'), messages, {
-      traceparent: c.req.header('traceparent'),
-    })
-    return c.json({ queues: queueIds.length, sent }, 201)
-  }
-}
-
-/** 201 if this request bound the queue, 200 if it was already bound. */
-function bind({ db }: AppOptions): Handler<'PUT /v1/topics/:topic/queues/:queue'> {
-  return async (c) => {
-    const names = c.req.param()
-    return c.json(names, (await bindQueue(db, names)) ? 201 : 200)
-  }
-}
-
-function unbind({ db }: AppOptions): Handler<'DELETE /v1/topics/:topic/queues/:queue'> {
-  return async (c) => {
-    const { topic, queue } = c.req.param()
-    if (!(await unbindQueue(db, { topic, queue })))
-      throw new MillraceError('NOT_FOUND', `the queue "${queue}" is not bound to the topic "${topic}"`)
-    return c.body(null, 204)
+    async 'GET /v1/topics'(c, query) {
+      const limit = pageLimit(query)
+      const found = await listTopics(db, { after: single(query, 'cursor'), limit: limit + 1 })
+      const { page: topics, next } = pageOf(found, limit, ({ topic }) => topic)
+      return c.json({ topics, next })
+    },
+    /** A topic without bound queues isn't an error. */
+    async 'GET /v1/topics/:topic'(c, query) {
+      const [topic, limit] = [c.req.param('topic'), pageLimit(query)]
+      const found = await listBoundQueues(db, topic, { after: single(query, 'cursor'), limit: limit + 1 })
+      const { page: queues, next } = pageOf(found, limit, (queue) => queue)
+      return c.json({ topic, queues, next })
+    },
+    async 'POST /v1/topics/:topic/messages'(c) {
+      const { text } = await readBody(c.req.raw, { maxBytes: dataBodyBytes })
+      const { messages } = parseMessages(text)
+      const { queueIds, sent } = await publishToTopic(dbOf(c, db), c.req.param('topic'), messages, {
+        traceparent: c.req.header('traceparent'),
+      })
+      return c.json({ queues: queueIds.length, sent }, 201)
+    },
+    /** 201 if this request bound the queue, 200 if it was already bound. */
+    async 'PUT /v1/topics/:topic/queues/:queue'(c) {
+      const names = c.req.param()
+      return c.json(names, (await bindQueue(db, names)) ? 201 : 200)
+    },
+    async 'DELETE /v1/topics/:topic/queues/:queue'(c) {
+      const { topic, queue } = c.req.param()
+      if (!(await unbindQueue(db, { topic, queue })))
+        throw new MillraceError('NOT_FOUND', `the queue "${queue}" is not bound to the topic "${topic}"`)
+      return c.body(null, 204)
+    },
   }
 }

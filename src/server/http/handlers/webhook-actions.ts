@@ -44,7 +44,7 @@ import { actorWithUser } from '../actor.ts'
 import type { Actor } from '../../../base/api/history.ts'
 
 export function webhookActionHandlers(options: AppOptions): Handlers<typeof webhookActionRoutes> {
-  const { db, ports, sealer } = options
+  const { db, ports, sealer, delivery } = options
   const { clock } = ports
   return {
     'POST /v1/webhooks/:id/pause': act(options, nothing, async (id, _, { view, by }) =>
@@ -62,7 +62,15 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
     ),
-    'POST /v1/webhooks/:id/sign': sign(options),
+    async 'POST /v1/webhooks/:id/sign'(c) {
+      const view = viewOf(c)
+      const { offset, type } = parseBody(signBody, await readOptionalObject(c.req.raw))
+      if ((offset === undefined) === (type === undefined))
+        throw invalidInput('offset', 'or type is required, not both')
+      const subject = type === undefined ? { offset: view.offsets.find(offset!) } : { type }
+      const parts = { delivery, ports, sealer, signal: c.req.raw.signal, shownTypes: view.types }
+      return c.json(await signRequest(db, c.req.param('id'), subject, parts, view))
+    },
     'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, async (id, rotation, request) => {
       const rotated = await rotateSecret(request.db, id, rotation, {
         sealer,
@@ -154,18 +162,6 @@ function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): Probe
       'this server does not deliver webhooks, so it cannot send a test: use one that does, such as `millrace serve --deliver`',
     )
   return { delivery, ports, signal }
-}
-
-function sign({ db, delivery, ports, sealer }: AppOptions): Handler<'POST /v1/webhooks/:id/sign'> {
-  return async (c) => {
-    const view = viewOf(c)
-    const { offset, type } = parseBody(signBody, await readOptionalObject(c.req.raw))
-    if ((offset === undefined) === (type === undefined))
-      throw invalidInput('offset', 'or type is required, not both')
-    const subject = type === undefined ? { offset: view.offsets.find(offset!) } : { type }
-    const parts = { delivery, ports, sealer, signal: c.req.raw.signal, shownTypes: view.types }
-    return c.json(await signRequest(db, c.req.param('id'), subject, parts, view))
-  }
 }
 
 function targetOf(body: Described<typeof seekBody>, view: View): SeekTarget {
