@@ -2,31 +2,23 @@ import type { Activity, ActivitySpan } from '../base/api/activity.ts'
 import type { JobStats, RunFilter, RunPage } from '../base/api/job.ts'
 import type { Matches } from '../base/api/matches.ts'
 import type { Overview } from '../base/api/overview.ts'
+import type { CreatedToken, NewPortalLink, NewToken, PortalLink } from '../base/api/token.ts'
 import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
 import type { AnyJob, ChunkOf } from './job-types.ts'
 import { createJob, type JobClient } from './jobs.ts'
 import { createKeys, type KeysClient } from './keys.ts'
-import { createLock, listLocks, type LockClient } from './locks.ts'
-import { getActivity, getOverview, getUnattendedJobs, getWorkers } from './overview.ts'
-import { createQueue, listQueues, type QueueClient } from './queues.ts'
-import { createSend, jsonOf, segment } from './request.ts'
+import { createLock, type LockClient, type LockState } from './locks.ts'
+import { createQueue, type QueueClient, type QueueStats } from './queues.ts'
+import { createSend, jsonOf, memberOf, segment } from './request.ts'
 import { createSchedules, type SchedulesClient } from './schedules.ts'
 import { readReceiver } from './receiver.ts'
 import { createSession, type SessionClient } from './session.ts'
 import { createSources, type SourcesClient } from './sources.ts'
 import { createStream, listStreams, type StreamClient } from './streams.ts'
 import { createTenants, type TenantsClient } from './tenants.ts'
-import {
-  createPortalLink,
-  createToken,
-  type CreatedToken,
-  type NewPortalLink,
-  type NewToken,
-  type PortalLink,
-} from './tokens.ts'
-import { createTopic, listTopics, type TopicClient } from './topics.ts'
+import { createTopic, type TopicClient } from './topics.ts'
 import type {
   AnyEvents,
   CallOptions,
@@ -72,15 +64,17 @@ export interface Client {
   /** A queue by name. @throws INVALID_NAME */
   queue(name: string): QueueClient
   /** Lists queues by name, with their message counts. `plain: true` leaves out those of jobs and consumers. */
-  queues(options?: Parameters<typeof listQueues>[1]): ReturnType<typeof listQueues>
+  queues(
+    options?: PageOptions & { plain?: boolean | undefined },
+  ): Promise<{ queues: QueueStats[]; next: string | null }>
   /** A topic by name. @throws INVALID_NAME */
   topic(name: string): TopicClient
   /** Lists topics that have queues, by name. */
-  topics(options?: PageOptions): ReturnType<typeof listTopics>
+  topics(options?: PageOptions): Promise<{ topics: { topic: string; queues: number }[]; next: string | null }>
   /** A lock by name. @throws INVALID_NAME */
   lock(name: string): LockClient
   /** Lists locks that are held, by name. */
-  locks(options?: PageOptions): ReturnType<typeof listLocks>
+  locks(options?: PageOptions): Promise<{ locks: LockState[]; next: string | null }>
   readonly schedules: SchedulesClient
   readonly keys: KeysClient
   readonly session: SessionClient
@@ -141,20 +135,27 @@ export function createClient(options: ClientOptions): Client {
       return jsonOf(await send({ path: '/v1/runs', query, signal }))
     },
     queue: (name) => createQueue(send, name),
-    queues: (options) => listQueues(send, options),
+    queues: async ({ signal, plain, ...range } = {}) =>
+      jsonOf(await send({ path: '/v1/queues', query: { ...range, plain: plain?.toString() }, signal })),
     topic: (name) => createTopic(send, name),
-    topics: (options) => listTopics(send, options),
+    topics: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/topics', query, signal })),
     lock: (name) => createLock(send, name),
-    locks: (options) => listLocks(send, options),
+    locks: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/locks', query, signal })),
     schedules: createSchedules(send),
     keys: createKeys(send),
     session: createSession(send),
-    createToken: (input, options) => createToken(send, input, options),
-    createPortalLink: (input, options) => createPortalLink(send, input, options),
-    activity: (span, options) => getActivity(send, span, options),
-    workers: (options) => getWorkers(send, options),
-    unattendedJobs: (options) => getUnattendedJobs(send, options),
-    overview: (options) => getOverview(send, options),
+    async createToken(input, options) {
+      assertTenantOrAll(input)
+      return jsonOf(await send({ ...options, method: 'POST', path: '/v1/tokens', body: bodyOf(input) }))
+    },
+    createPortalLink: async (input, options) =>
+      jsonOf(await send({ ...options, method: 'POST', path: '/v1/portal-links', body: bodyOf(input) })),
+    activity: async (span, { signal } = {}) =>
+      jsonOf(await send({ path: '/v1/activity', query: { span }, signal })),
+    workers: async ({ signal } = {}) => memberOf(await send({ path: '/v1/workers', signal }), 'workers'),
+    unattendedJobs: async ({ signal } = {}) =>
+      memberOf(await send({ path: '/v1/workers', signal }), 'unattendedJobs'),
+    overview: async ({ signal } = {}) => jsonOf(await send({ path: '/v1/overview', signal })),
     search: async (q, { signal } = {}) => jsonOf(await send({ path: '/v1/search', query: { q }, signal })),
     async notify(channel, payload, { signal } = {}) {
       const path = `/v1/channels/${segment('channel', channel)}`

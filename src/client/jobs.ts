@@ -27,7 +27,7 @@ import { systemClock } from '../base/ports/system-ports.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
-import { jsonOf, segment, type Send } from './request.ts'
+import { jsonOf, memberOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
 import { warnOfProxy } from './warn-of-proxy.ts'
 
@@ -201,8 +201,4 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     token: async (run, { expiresInSeconds, showError, ...options } = {}) =>
       jsonOf(await call(run, '/token', options, { expiresInSeconds, showError })),
   }
-}
-
-function memberOf<Value>(answer: Answer, name: string): Value {
-  return jsonOf<Record<string, Value>>(answer)[name]!
 }

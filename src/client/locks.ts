@@ -1,6 +1,6 @@
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions } from './types.ts'
 
 /** A lock that you hold. */
 export interface HeldLock {
@@ -59,12 +59,4 @@ export function createLock(send: Send, name: string): LockClient {
     },
     state: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
   }
-}
-
-/** Lists locks that are held, by name. */
-export async function listLocks(
-  send: Send,
-  { signal, ...range }: PageOptions = {},
-): Promise<{ locks: LockState[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/locks', query: range, signal }))
 }

@@ -2,7 +2,7 @@ import type { CurrentFailure } from '../base/api/failure.ts'
 import type { ClaimedFields, DedupeMode, Held } from '../base/api/message.ts'
 import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '../base/api/queue.ts'
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
-import { getFailure } from './overview.ts'
+import { getFailure } from './failure.ts'
 import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 
@@ -166,14 +166,8 @@ export interface QueueClient {
 /** @throws INVALID_NAME for names that can't be part of a URL */
 export function createQueue(send: Send, name: string): QueueClient {
   const path = `/v1/queues/${segment('queue', name)}`
-  const post = (to: string, body: string | undefined, { signal, idempotencyKey }: CreateOptions = {}) =>
-    send({
-      method: 'POST',
-      path: `${path}/${to}`,
-      ...(body === undefined ? {} : { body }),
-      signal,
-      idempotencyKey,
-    })
+  const post = (to: string, body: string, { signal, idempotencyKey }: CreateOptions = {}) =>
+    send({ method: 'POST', path: `${path}/${to}`, body, signal, idempotencyKey })
   const settle = async (to: string, items: readonly Held[], fields: string[], options?: CallOptions) => {
     // a claimed message can be passed as it is, but has more fields than the server accepts
     const chosen = ['id', 'lease', ...fields]
@@ -241,14 +235,6 @@ export function createQueue(send: Send, name: string): QueueClient {
       return jsonOf<{ deleted: number }>(answer).deleted
     },
   }
-}
-
-/** A page of the queues of a server, by name. */
-export async function listQueues(
-  send: Send,
-  { signal, plain, ...range }: PageOptions & { plain?: boolean | undefined } = {},
-): Promise<{ queues: QueueStats[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/queues', query: { ...range, plain: plain?.toString() }, signal }))
 }
 
 function chosenOf(item: object, fields: readonly string[]): object {

@@ -101,6 +101,11 @@ export function jsonOf<T>(answer: Answer): T {
   }
 }
 
+/** One member of a response's JSON. */
+export function memberOf<Value>(answer: Answer, name: string): Value {
+  return jsonOf<Record<string, Value>>(answer)[name]!
+}
+
 async function exchange(fetch: typeof globalThis.fetch, url: string, init: RequestInit): Promise<Answer> {
   const response = await uncached(() => fetch(url, init))
   const { status, headers } = response

@@ -71,13 +71,11 @@ const scheduleOf = objectWithData<Schedule & { dataText: string }>
 
 export function createSchedules(send: Send): SchedulesClient {
   const item = (name: string): string => `${collection}/${segment('schedule', name)}`
-  const act = (name: string, action: string, options: CreateOptions = {}): Promise<Answer> =>
-    send({
-      method: 'POST',
-      path: `${item(name)}/${action}`,
-      signal: options?.signal,
-      idempotencyKey: options.idempotencyKey,
-    })
+  const act = (
+    name: string,
+    action: string,
+    { signal, idempotencyKey }: CreateOptions = {},
+  ): Promise<Answer> => send({ method: 'POST', path: `${item(name)}/${action}`, signal, idempotencyKey })
   return {
     async put(name, schedule, { signal } = {}) {
       return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))

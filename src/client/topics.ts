@@ -40,11 +40,3 @@ export function createTopic(send: Send, name: string): TopicClient {
     },
   }
 }
-
-/** A page of the topics with bound queues, by name. */
-export async function listTopics(
-  send: Send,
-  { signal, ...range }: PageOptions = {},
-): Promise<{ topics: { topic: string; queues: number }[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/topics', query: range, signal }))
-}
