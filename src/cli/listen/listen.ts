@@ -1,19 +1,16 @@
 import { InvalidArgumentError, type Command } from 'commander'
-import type { WebhookInput } from '../../client/types.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { aborted } from '../../base/ports/sleep.ts'
 import { createDeferred } from '../../postgres/wakes/deferred.ts'
 import { parseVerifyingSecret } from '../../webhooks/signing/secrets.ts'
-import { commandText } from '../command-text.ts'
 import { isLoopback } from '../../postgres/db/address/is-local.ts'
-import { connect, findServer } from '../connection.ts'
-import { explainError } from '../explain-error.ts'
+import { findServer } from '../connection.ts'
 import type { Cli, Io } from '../io.ts'
 import { list, oneOf, position, wholeNumber } from '../options.ts'
 import { createStyle } from '../style.ts'
 import { usageError } from '../usage-error.ts'
 import { deliveryJson, deliveryText, toDelivery } from './describe-delivery.ts'
-import { startReceiver, type Received } from './receiver.ts'
+import { startReceiver } from './receiver.ts'
 import { register, type Registration } from './registration.ts'
 
 interface ListenFlags {
@@ -91,23 +88,37 @@ async function listen(io: Io, flags: ListenFlags): Promise<void> {
     delayMs: flags.delay,
     retryAfterSeconds: flags.retryAfter ?? null,
   }
-  const print = createPrinter(io, flags)
+  const style = createStyle(io.stdout, io.env)
   // the first delivery may arrive before the response that contains the secret
-  const receiver = await startReceiver(flags.port, plan, async (received) =>
-    print(received, await secret.promise),
-  )
-  let registration: Registration | null = null
+  const receiver = await startReceiver(flags.port, plan, async (received) => {
+    const delivery = await toDelivery(received, await secret.promise, io.clock.date())
+    io.stdout.write(flags.json ? deliveryJson(delivery) : deliveryText(delivery, style))
+    await io.stdout.drained()
+  })
+  let registration: Registration | undefined
   try {
-    registration = await registerSelf(io, flags, receiver.url)
+    const { stream, tenant, types, from, ordering, publicUrl: url = receiver.url } = flags
+    if (stream !== undefined) {
+      const whose = tenant === undefined ? { allTenants: true } : { tenant }
+      registration = await register(io, {
+        stream,
+        url,
+        ...whose,
+        types,
+        from,
+        ordering,
+        secret: flags.secret,
+      })
+    }
     secret.resolve(registration?.secret ?? flags.secret ?? null)
-    announce(io, { url: receiver.url, stream: flags.stream, id: registration?.id })
+    announce(io, receiver.url, stream, registration?.id)
     await aborted(io.signal)
   } catch (error) {
     if (!io.signal.aborted) throw error
   } finally {
     secret.resolve(null)
     // remove the webhook first, so that nothing is sent to a closed port
-    await remove(io, registration)
+    await registration?.remove()
     await receiver.close()
   }
 }
@@ -131,50 +142,11 @@ function checkFlags(io: Io, flags: ListenFlags): void {
   }
 }
 
-async function registerSelf(io: Io, flags: ListenFlags, ownUrl: string): Promise<Registration | null> {
-  const { stream, tenant, types, from, ordering, secret } = flags
-  if (stream === undefined) return null
-  const input: WebhookInput = {
-    stream,
-    url: flags.publicUrl ?? ownUrl,
-    ...(tenant === undefined ? { allTenants: true } : { tenant }),
-    ...(types === undefined ? {} : { types }),
-    ...(from === undefined ? {} : { from }),
-    ...(ordering === undefined ? {} : { ordering }),
-    ...(secret === undefined ? {} : { secret }),
-  }
-  return register(connect(io), input)
-}
-
-function createPrinter(io: Io, { json }: ListenFlags) {
-  const style = createStyle(io.stdout, io.env)
-  return async (received: Received, secret: string | null): Promise<void> => {
-    const delivery = await toDelivery(received, secret, io.clock.date())
-    io.stdout.write(json === true ? deliveryJson(delivery) : deliveryText(delivery, style))
-    await io.stdout.drained()
-  }
-}
-
-function announce(
-  io: Io,
-  { url, stream, id }: { url: string; stream?: string | undefined; id?: string | undefined },
-): void {
+function announce(io: Io, url: string, stream?: string, id?: string): void {
   const style = createStyle(io.stderr, io.env)
   const source =
     stream === undefined ? '' : ` for ${style.bold(stream)} (webhook ${id}, removed when you stop)`
   io.stderr.write(`Listening on ${style.bold(url)}${source}. Press Ctrl-C to stop.\n`)
-}
-
-async function remove(io: Io, registration: Registration | null): Promise<void> {
-  if (registration === null) return
-  try {
-    await registration.remove()
-    io.stderr.write(`Removed webhook ${registration.id}.\n`)
-  } catch (error) {
-    io.stderr.write(
-      `millrace: webhook ${registration.id} is still registered: ${explainError(error, io)}. To delete it, run: ${commandText('webhooks delete', registration.id)}\n`,
-    )
-  }
 }
 
 function verifyingSecret(text: string): string {

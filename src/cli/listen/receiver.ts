@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -47,10 +48,10 @@ export async function startReceiver(
   let count = 0
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     // don't check Host: deliveries may come through a tunnel. They never have an Origin
-    if (isForeignRequest({ origin: request.headers.origin })) return refuse(response, 403, {})
-    if (request.method !== 'POST') return refuse(response, 405, { allow: 'POST' })
+    if (isForeignRequest({ origin: request.headers.origin })) return void response.writeHead(403).end()
+    if (request.method !== 'POST') return void response.writeHead(405, { allow: 'POST' }).end()
     const body = await readBody(request)
-    if (body === null) return refuse(response, 413, { connection: 'close' })
+    if (body === null) return void response.writeHead(413, { connection: 'close' }).end()
     const status = plan.statuses[count++ % plan.statuses.length] ?? 200
     await onReceived({ headers: request.headers, body, status })
     if (plan.delayMs > 0) await delay(plan.delayMs, undefined, { signal: stop.signal })
@@ -61,7 +62,7 @@ export async function startReceiver(
     // it is no failure of the receiver if the sender gives up, or if the end comes during the delay
     answer(request, response).catch(() => response.destroy())
   })
-  await listening(server, port)
+  await once(server.listen(port, '127.0.0.1'), 'listening').catch((error) => refusePort(port, error))
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     async close() {
@@ -71,10 +72,6 @@ export async function startReceiver(
       await closed
     },
   }
-}
-
-function refuse(response: ServerResponse, status: number, headers: Record<string, string>): void {
-  response.writeHead(status, headers).end()
 }
 
 async function readBody(request: IncomingMessage): Promise<Uint8Array | null> {
@@ -88,15 +85,10 @@ async function readBody(request: IncomingMessage): Promise<Uint8Array | null> {
   return Buffer.concat(chunks)
 }
 
-function listening(server: ReturnType<typeof createServer>, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const problem =
-        error.code === 'EADDRINUSE'
-          ? `port ${port} is already in use: choose another with --port (0: any free one)`
-          : `port ${port} cannot be used: ${error.message}`
-      reject(new MillraceError('INVALID_SETTING', problem, { details: { setting: '--port' }, cause: error }))
-    })
-    server.listen(port, '127.0.0.1', resolve)
-  })
+function refusePort(port: number, cause: NodeJS.ErrnoException): never {
+  const problem =
+    cause.code === 'EADDRINUSE'
+      ? `port ${port} is already in use: choose another with --port (0: any free one)`
+      : `port ${port} cannot be used: ${cause.message}`
+  throw new MillraceError('INVALID_SETTING', problem, { details: { setting: '--port' }, cause })
 }
