@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { Cli } from './io.ts'
+import type { GrantsFlags } from './run-grants.ts'
 
 const notes = `
 Grant them to the role that runs Millrace. Migrations still need the role that owns the
@@ -11,13 +12,6 @@ The role can then run Millrace and nothing else: it cannot create, change or dro
 and writes events through Millrace's functions only. \`migrate\` adds the grants that a new
 version needs. With pg_read_all_stats, \`doctor\` can also show the statements that hold
 a stream back.`
-
-interface GrantsFlags {
-  role?: string
-  schema?: string
-  check?: boolean
-  publishOnly?: boolean
-}
 
 /** `millrace grants --role <role>` */
 export function addGrants(program: Command, cli: Cli): void {

@@ -8,21 +8,23 @@ import { createStyle } from './style.ts'
 import { usageError } from './usage-error.ts'
 import { withDatabase } from './with-database.ts'
 
-interface Flags {
+/** The options of `millrace grants`. */
+export interface GrantsFlags {
   role?: string
   schema?: string
+  check?: boolean
   publishOnly?: boolean
 }
 
 /** Prints the GRANTs as a script for psql. */
-export async function printGrants(io: Io, { role, schema, publishOnly }: Flags): Promise<void> {
+export async function printGrants(io: Io, { role, schema, publishOnly }: GrantsFlags): Promise<void> {
   if (role === undefined) throw usageError('the role is missing: add --role')
   const statements = publishOnly === true ? publishGrantStatements : grantStatements
   for (const statement of statements(role, schemaOf(io, schema))) io.stdout.write(`${statement};\n`)
 }
 
 /** Asks the database which grants the role is missing. */
-export async function checkGrants(cli: Cli, { role, schema, publishOnly }: Flags): Promise<void> {
+export async function checkGrants(cli: Cli, { role, schema, publishOnly }: GrantsFlags): Promise<void> {
   const env = { ...cli.io.env, MILLRACE_SCHEMA: schemaOf(cli.io, schema) }
   const io = { ...cli.io, env }
   await withDatabase(io, 'millrace grants', async ({ db, description }) => {

@@ -52,18 +52,11 @@ function report(error: unknown, { io }: Cli, command: readonly string[]): number
   if (error.exitCode === 0) return 0
   if (error.code === 'commander.help') return 2
   const help = ['millrace', ...command, '--help'].join(' ')
-  complain(io, `${oneLine(error.message.replace(/^error: /, ''))} (see \`${help}\`)`)
+  const problem = error.message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
+  complain(io, `${problem.trim()} (see \`${help}\`)`)
   return 2
 }
 
 function complain(io: Io, message: string): void {
   io.stderr.write(`${createStyle(io.stderr, io.env).red('millrace:')} ${printable(message)}\n`)
-}
-
-function oneLine(text: string): string {
-  return text
-    .split('\n')
-    .map((line) => line.trim())
-    .join(' ')
-    .trim()
 }

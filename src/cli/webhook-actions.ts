@@ -9,6 +9,7 @@ import {
 import type { EarlyOption, RedriveProgress, RedriveRange } from '../base/api/redrive.ts'
 import type { SeekTarget, Webhook } from '../base/api/webhook.ts'
 import { isOwnFormat } from '../base/api/webhook-format.ts'
+import type { AttemptListOptions, DeliveryListOptions } from '../client/webhook-actions.ts'
 import { commandText } from './command-text.ts'
 import type { Cli } from './io.ts'
 import { list, oneOf, wholeNumber } from './options.ts'
@@ -284,15 +285,7 @@ async function redrive(call: Call<RedriveRange>, id: string): Promise<void> {
   call.done({ redriven }, `${line}${await readHoldLines(call, id)}`)
 }
 
-type DeliveryFlags = {
-  limit: number
-  state?: WebhookDelivery['state']
-  types?: string[]
-  key?: string
-  search?: string
-  since?: Date
-  until?: Date
-}
+type DeliveryFlags = DeliveryListOptions & { limit: number }
 
 async function deliveries(call: Call<DeliveryFlags>, id: string): Promise<void> {
   const { client, flags, list, style } = call
@@ -356,14 +349,7 @@ function paintState(style: Style, state: WebhookDelivery['state']): string {
   return paint[state](state)
 }
 
-type AttemptFlags = {
-  limit: number
-  outcome?: WebhookAttempt['outcome']
-  offset?: number
-  requests?: boolean
-  since?: Date
-  until?: Date
-}
+type AttemptFlags = AttemptListOptions & { limit: number; requests?: boolean }
 
 async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
   const { client, flags, list, style, json, cli } = call

@@ -1,4 +1,4 @@
-import { webhookProblems, type ProblemFilter } from '../base/api/overview.ts'
+import { webhookProblems } from '../base/api/overview.ts'
 import type { Command } from 'commander'
 import { webhookCredentials } from '../base/api/webhook-auth.ts'
 import { hasNull, type Schema } from '../base/api/json-schema.ts'
@@ -16,6 +16,7 @@ import { list } from './options.ts'
 import { cell, count, forTenants, serverCommand, userOption, type Call } from './server-command.ts'
 import { usageError } from './usage-error.ts'
 import { addWebhookActions, holdLines, secretLines } from './webhook-actions.ts'
+import type { WebhookListOptions } from '../client/types.ts'
 
 const examples = `
 Examples:
@@ -71,14 +72,7 @@ export function addWebhooks(program: Command, cli: Cli): void {
     .argument('<id>', "the webhook's id")
 }
 
-interface ListFlags {
-  stream?: string
-  tenant?: string
-  failing?: true
-  problem?: ProblemFilter
-}
-
-function listAll(call: Call<ListFlags>): Promise<void> {
+function listAll(call: Call<WebhookListOptions>): Promise<void> {
   const { client, flags, list, style } = call
   let troubled: Map<string, Webhook['problems']> | undefined
   const paint = { active: style.green, paused: style.yellow, disabled: style.red }
@@ -117,7 +111,7 @@ async function problemsById({
   client,
   flags,
   options,
-}: Call<ListFlags>): Promise<Map<string, Webhook['problems']>> {
+}: Call<WebhookListOptions>): Promise<Map<string, Webhook['problems']>> {
   const found = new Map<string, Webhook['problems']>()
   let cursor: string | undefined
   do {

@@ -62,7 +62,6 @@ export async function publishLines(io: Io, what: LinesToPublish): Promise<Publis
     if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
     return done
   } catch (error) {
-    progress.clear()
     throw stopped(error, { io, events: done.events, next, what })
   } finally {
     progress.clear()
@@ -90,24 +89,16 @@ async function publishBatch(
     )
     return stream.publishMany(events, options)
   }
-  for (const delayMs of patient ? retryDelaysMs : []) {
+  const delaysMs = patient ? [...retryDelaysMs] : []
+  for (;;) {
     try {
       return (await send()).offsets
     } catch (error) {
-      if (!isMillraceError(error) || !error.retryable) throw translate(error, batch)
-      await delay(delayMs, undefined, { signal: io.signal }).catch(() => {})
+      if (!isMillraceError(error)) throw error
+      if (!error.retryable || delaysMs.length === 0) throw withLine(error, batch)
+      await delay(delaysMs.shift(), undefined, { signal: io.signal }).catch(() => {})
     }
   }
-  return send().then(
-    ({ offsets }) => offsets,
-    (error: unknown) => {
-      throw translate(error, batch)
-    },
-  )
-}
-
-function translate(error: unknown, batch: Batch): unknown {
-  return isMillraceError(error) ? withLine(error, batch) : error
 }
 
 /** Says in one line what stopped it, what is stored, and how to continue. */

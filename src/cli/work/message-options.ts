@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { dedupeModes, type DedupeMode } from '../../base/api/message.ts'
+import { dedupeModes } from '../../base/api/message.ts'
 import type { NewMessage } from '../../client/queues.ts'
 import { checkJson } from '../check-json.ts'
 import type { Io } from '../io.ts'
@@ -10,22 +10,11 @@ import { usageError } from '../usage-error.ts'
 const day = 86_400_000
 
 /** The parsed options of a message, besides its data. */
-export interface MessageFlags {
-  type?: string
-  key?: string
+export interface MessageFlags extends Omit<NewMessage, 'data' | 'dataText' | 'headers' | 'backoff'> {
   header?: Record<string, string>
-  priority?: number
-  delayMs?: number
-  at?: string
-  maxAttempts?: number
-  leaseMs?: number
   backoffBaseMs?: number
   backoffFactor?: number
   backoffMaxMs?: number
-  dedupeKey?: string
-  dedupeWindowMs?: number
-  dedupeMode?: DedupeMode
-  maxDelayMs?: number
 }
 
 /** Adds the argument for a message's data, and options for everything else. */
@@ -79,17 +68,8 @@ export function withMessageOptions(command: Command): Command {
 /** Builds the message from the options and the data. */
 export function messageOf(flags: MessageFlags, dataText: string): NewMessage {
   const { header, backoffBaseMs: baseMs, backoffFactor: factor, backoffMaxMs: maxMs, ...rest } = flags
-  const backoff = {
-    ...(baseMs !== undefined && { baseMs }),
-    ...(factor !== undefined && { factor }),
-    ...(maxMs !== undefined && { maxMs }),
-  }
-  return {
-    ...rest,
-    ...(header && { headers: header }),
-    ...(Object.keys(backoff).length > 0 && { backoff }),
-    dataText,
-  }
+  const backoff = (baseMs ?? factor ?? maxMs) === undefined ? undefined : { baseMs, factor, maxMs }
+  return { ...rest, headers: header, backoff, dataText }
 }
 
 /** The data of a command: its argument, or stdin. */

@@ -67,11 +67,7 @@ async function list(
 async function update(call: Call<UpdateFlags>, queue: string, id: number): Promise<void> {
   const { data, header, ...rest } = call.flags
   if (data !== undefined) checkJson(data, 'data')
-  const change = {
-    ...rest,
-    ...(header && { headers: header }),
-    ...(data !== undefined && { dataText: data }),
-  }
+  const change = { ...rest, headers: header, dataText: data }
   const changed = await call.client.queue(queue).update(id, change, call.options)
   call.done(
     changed,

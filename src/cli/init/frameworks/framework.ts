@@ -26,6 +26,15 @@ export interface Framework {
   local(project: Project): Pick<Platform, 'url' | 'envFiles' | 'howToLoad'>
 }
 
+/** Frameworks whose server code is built by their own tools. All others are libraries in the user's entry. */
+export const withOwnBuild: readonly Framework['id'][] = [
+  'next',
+  'sveltekit',
+  'react-router',
+  'tanstack-start',
+  'nuxt',
+]
+
 /** Drafts a file that only Millrace needs. One of the user's with that name stays as it is. */
 export function addFile({ draft }: Project, path: string, code: string): void {
   const text = draft.read(path)

@@ -3,7 +3,7 @@ import { neonFreePlan, slowerCron } from '../../../admin/findings/sleep-findings
 import { addAppFile, importLine, importPath } from '../app-file.ts'
 import { usesNeon } from '../database-client.ts'
 import { addToConfig, readConfig } from '../edits/config-file.ts'
-import { addFile, type Framework } from '../frameworks/framework.ts'
+import { addFile, withOwnBuild, type Framework } from '../frameworks/framework.ts'
 import { migrateInDeploy } from '../migrate-script.ts'
 import type { Project } from '../project.ts'
 import { redirectsToSlash } from './next.ts'
@@ -24,14 +24,6 @@ const publicStep =
 const commandStart =
   /^[ \t]*\[([^[\]\n]+)\](?:.*\r?\n(?![ \t]*\[))+?[ \t]*command[ \t]*=[ \t]*(?:"""|'''|"|')\s*/gm
 const deployWithoutBuild = /\b(netlify|ntl) deploy\b[^&|;]*--no-build/
-/** Netlify turns the server of each of these into a function. */
-const builtByNetlify: ReadonlySet<Framework['id']> = new Set([
-  'next',
-  'sveltekit',
-  'react-router',
-  'tanstack-start',
-  'nuxt',
-])
 
 /** Drafts the route, a function that runs what is due every minute, and the migration in the build. */
 export function setUpNetlify(project: Project, framework: Framework): Platform {
@@ -39,7 +31,8 @@ export function setUpNetlify(project: Project, framework: Framework): Platform {
   const folder = posix.normalize(
     config.functions?.directory ?? config.build?.functions ?? 'netlify/functions',
   )
-  const isBuilt = builtByNetlify.has(framework.id)
+  // Netlify turns the server of each of these into a function
+  const isBuilt = withOwnBuild.includes(framework.id)
   // Netlify runs no server, so it only has this app's static files
   if (!isBuilt && framework.id !== 'node' && !project.draft.exists(folder))
     return setUpServer(project, framework)

@@ -4,7 +4,7 @@ import { addAppFile, extensionLike, sourceWith } from '../app-file.ts'
 import { usesNeon } from '../database-client.ts'
 import { readConfig } from '../edits/config-file.ts'
 import { hasCode } from '../edits/source-code.ts'
-import type { Framework } from '../frameworks/framework.ts'
+import { withOwnBuild, type Framework } from '../frameworks/framework.ts'
 import { packageFolder } from '../manual.ts'
 import type { Project } from '../project.ts'
 import { cfFile, configureCf, readCf, usesCf } from './cf.ts'
@@ -15,14 +15,7 @@ import { migrateInWorkerScripts, type Production } from './worker-scripts.ts'
 import { addSvelteKitEntry } from './worker-sveltekit.ts'
 import { configureWrangler, hasQueue, isOnFreePlan, wranglerFiles, type WranglerConfig } from './wrangler.ts'
 
-/** Frameworks whose server code is built by their own tools. All others are libraries in the Worker's entry. */
-const withOwnBuild: readonly Framework['id'][] = [
-  'next',
-  'sveltekit',
-  'react-router',
-  'tanstack-start',
-  'nuxt',
-]
+;[] = ['next', 'sveltekit', 'react-router', 'tanstack-start', 'nuxt']
 
 const wholeExample = 'This page shows a whole Worker with Hono, Drizzle and Neon:'
 

@@ -43,19 +43,17 @@ interface Section {
 
 /** Adds what each environment lacks, and returns the warnings. */
 export function configureWrangler(draft: Draft, file: string, config: WranglerConfig): string[] {
-  const { name, env = {} } = config
-  configure({ draft, file, path: [], own: config }, name)
-  for (const [key, own] of Object.entries(env))
-    configure({ draft, file, path: ['env', key], own }, own.name ?? (name && `${name}-${key}`))
-  return addPublicFetch(draft, file, config)
-}
-
-/** The flag would break a Worker in front of an origin. So one with a route has to choose, or its deploy fails. */
-function addPublicFetch(draft: Draft, file: string, config: WranglerConfig): string[] {
   const sections: Section[] = [
     { draft, file, path: [], own: config },
     ...Object.entries(config.env ?? {}).map(([key, own]) => ({ draft, file, path: ['env', key], own })),
   ]
+  for (const section of sections)
+    configure(section, section.own.name ?? (config.name && `${config.name}-${section.path[1]}`))
+  return addPublicFetch(file, sections)
+}
+
+/** The flag would break a Worker in front of an origin. So one with a route has to choose, or its deploy fails. */
+function addPublicFetch(file: string, sections: readonly Section[]): string[] {
   const lacking = sections.filter(
     ({ own: { compatibility_flags: flags }, path }) =>
       (path.length === 0 || flags) && !flags?.includes(publicFetchFlag),
