@@ -30,9 +30,10 @@ import { jsonText } from '../verbatim.ts'
 import type { RouteContext } from '../route-context.ts'
 import { unauthorized } from '../auth.ts'
 import type { RunWithOutput } from '../../../work/steps/get-run.ts'
+import { issuerOf } from './tokens.ts'
 
 export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
-  const { db, rootKey, ports } = options
+  const { db, ports } = options
   const readLive = createLiveRuns(db, ports.clock, options.attach === undefined ? 'function' : 'process')
   return {
     'GET /v1/jobs': async (c, query) =>
@@ -109,13 +110,8 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     },
     async 'POST /v1/jobs/:job/runs/:run/token'(c, query) {
       const settings = await readOptionalObject(c.req.raw)
-      const issuer = {
-        db: dbOf(c, db),
-        rootKey,
-        clock: ports.clock,
-        issuer: c.caller.subject,
-      }
-      return c.json(await issueRunToken(issuer, await findRun(options, c, query), settings), 201)
+      const run = await findRun(options, c, query)
+      return c.json(await issueRunToken(issuerOf(c, options), run, settings), 201)
     },
     async 'GET /v1/run'(c, query) {
       const token = c.caller.grant.token!

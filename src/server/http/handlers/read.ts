@@ -1,3 +1,4 @@
+import { tenantField } from '../../../base/errors/tenant-or-all.ts'
 import type { ConsumerPlace } from '../../../base/api/reader.ts'
 import { assertStart, newestOffset } from '../../../events/streams/newest-offset.ts'
 import {
@@ -16,6 +17,7 @@ import { integer, list, single } from '../query.ts'
 import type { Handler } from '../resource.ts'
 import { shownEnd, viewOf } from '../tenant-view.ts'
 import type { RouteContext } from '../route-context.ts'
+import { jsonText } from '../verbatim.ts'
 
 /** Proxies close silent connections after a minute, some after 30 seconds. */
 export const maxWaitSeconds = 30
@@ -69,13 +71,10 @@ export async function readPage(c: RouteContext, options: AppOptions, poll: LongP
  * commas.
  */
 export function pageRange(query: URLSearchParams): ReadRange {
-  const limit = integer(query, 'limit')
-  const types = list(query, 'type')
-  const tenant = single(query, 'tenant')
   return {
-    ...(limit === undefined ? {} : { limit }),
-    ...(types === undefined ? {} : { types }),
-    ...(tenant === undefined ? {} : { tenant }),
+    limit: integer(query, 'limit'),
+    types: list(query, 'type'),
+    ...tenantField(single(query, 'tenant')),
   }
 }
 
@@ -89,9 +88,7 @@ export async function pageResponse(
 ): Promise<Response> {
   const view = viewOf(c)
   const events = await eventTexts(options, view, page.events)
-  return c.body(eventPageText(events, shownEnd(view, page, after), place), 200, {
-    'content-type': 'application/json',
-  })
+  return jsonText(c, eventPageText(events, shownEnd(view, page, after), place))
 }
 
 /** Shared pages are small. A reader that is behind gets a page of the full size. */

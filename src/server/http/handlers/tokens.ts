@@ -17,13 +17,12 @@ import type { RouteContext } from '../route-context.ts'
  * `POST /v1/tokens` for browsers that follow a stream, `POST /v1/portal-links` for customers.
  */
 export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes> {
-  const { db, rootKey, ports } = options
   return {
     async 'POST /v1/tokens'(c) {
       const given = readNewToken(await readJsonObject(c.req.raw))
       const tenant = tenantField(ownTenant(viewOf(c), given.tenant))
       ownStream(viewOf(c), given.stream)
-      return c.json(await issueStreamToken(issuerOf(c), { ...given, ...tenant }), 201)
+      return c.json(await issueStreamToken(issuerOf(c, options), { ...given, ...tenant }), 201)
     },
     async 'POST /v1/portal-links'(c) {
       const body = parseBody(portalLinkBody, await readJsonObject(c.req.raw))
@@ -42,19 +41,14 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
       for (const { name } of namedFormats(body))
         assertMayChoose(view, name, body.formats ? 'formats' : 'format')
       return c.json(
-        await issuePortalLink(issuerOf(c), { ...body, tenant }, publicUrlOf(c.hono, options)),
+        await issuePortalLink(issuerOf(c, options), { ...body, tenant }, publicUrlOf(c.hono, options)),
         201,
       )
     },
   }
+}
 
-  function issuerOf(c: RouteContext): Issuer {
-    return {
-      db: dbOf(c, db),
-      rootKey,
-      clock: ports.clock,
-      formats: options.formats,
-      issuer: c.caller.subject,
-    }
-  }
+/** The caller of a request, as the issuer of a token. */
+export function issuerOf(c: RouteContext, { db, rootKey, ports, formats }: AppOptions): Issuer {
+  return { db: dbOf(c, db), rootKey, clock: ports.clock, formats, issuer: c.caller.subject }
 }

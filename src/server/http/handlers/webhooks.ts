@@ -1,6 +1,7 @@
 import type { ProblemFilter } from '../../../base/api/overview.ts'
 import type { webhookRoutes } from '../../../base/api/routes/webhooks.ts'
 import type { WebhookChange, WebhookInput } from '../../../base/api/webhook.ts'
+import { tenantField } from '../../../base/errors/tenant-or-all.ts'
 import { requestOf } from '../../../postgres/db/run-once.ts'
 import { maxFilterBytes } from '../../../events/streams/event-filter.ts'
 import { createWebhook } from '../../../webhooks/registry/create-webhook.ts'
@@ -71,24 +72,17 @@ export function webhookHandlers(options: AppOptions): Handlers<typeof webhookRou
      * theirs, `?agents=` only those of agents, `?failing=` only those that fail.
      */
     async 'GET /v1/webhooks'(c, query) {
-      const limit = integer(query, 'limit')
-      const cursor = single(query, 'cursor')
       const view = viewOf(c)
-      const stream = ownStream(view, single(query, 'stream'))
-      const tenant = single(query, 'tenant')
-      const page = await listWebhooks(
-        db,
-        {
-          ...(limit === undefined ? {} : { limit }),
-          ...(cursor === undefined ? {} : { cursor }),
-          ...(stream === undefined ? {} : { stream }),
-          ...(tenant === undefined ? {} : { tenant }),
-          agents: boolean(query, 'agents'),
-          failing: boolean(query, 'failing'),
-          problem: single(query, 'problem') as ProblemFilter | undefined,
-        },
-        ownStreams(view),
-      )
+      const range = {
+        limit: integer(query, 'limit'),
+        cursor: single(query, 'cursor'),
+        stream: ownStream(view, single(query, 'stream')),
+        ...tenantField(single(query, 'tenant')),
+        agents: boolean(query, 'agents'),
+        failing: boolean(query, 'failing'),
+        problem: single(query, 'problem') as ProblemFilter | undefined,
+      }
+      const page = await listWebhooks(db, range, ownStreams(view))
       const quota = view.isPortal && {
         quota: await readQuota(db, view.stream!, view.tenant!, maxOfCustomer),
       }
