@@ -2,15 +2,16 @@
 import type { Finding } from '../../base/api/diagnosis.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
+import { findCitusProblem } from '../../postgres/db/migrate/citus-state.ts'
+import { findLostData } from '../../postgres/db/migrate/lost-data.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import { explainSnapshot, readOldestSnapshot } from '../health/old-snapshot.ts'
 import { keysWithoutStreams } from './api-key-findings.ts'
 import { foreignBindings } from './binding-findings.ts'
-import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
 import { queuedCommits } from './commit-findings.ts'
-import { insecureTargets, lostData } from './installation-findings.ts'
+import { insecureTargets } from './installation-findings.ts'
 import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
@@ -47,6 +48,11 @@ export interface Subject {
 
 type Check = [topic: string, check: (subject: Subject) => Promise<Finding[]>]
 
+/** A check that fails if it finds a problem. */
+function failsOn(topic: string, find: (db: Db) => Promise<string | null>): Check {
+  return [topic, ({ db }) => find(db).then((text) => (text === null ? [] : [{ level: 'fail', topic, text }]))]
+}
+
 /** These also work before a migration. */
 export const serverChecks: readonly Check[] = [
   ['postgres', ({ db }) => postgresSettings(db)],
@@ -56,7 +62,7 @@ export const serverChecks: readonly Check[] = [
 /** These come before all others on Millrace's tables, whose advice may need what is lost or hidden. */
 export const lossChecks: readonly Check[] = [
   ['privileges', ({ db }) => rowSecurity(db)],
-  ['data', ({ db }) => lostData(db)],
+  failsOn('data', findLostData),
 ]
 
 /** These need Millrace's tables. */
@@ -70,7 +76,7 @@ export const tableChecks: readonly Check[] = [
   ['transactions', ({ db, isDeployed }) => keyHolders(db, !isDeployed)],
   ['transactions', ({ db }) => rightsOverTransactions(db)],
   ['transactions', ({ db }) => queuedCommits(db)],
-  ['citus', ({ db }) => citusCommits(db)],
+  failsOn('citus', findCitusProblem),
   ['tables', ({ db }) => watchedTables(db)],
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['targets', async ({ db, settings }) => (settings?.allowInsecureTargets ? insecureTargets(db) : [])],

@@ -2,16 +2,9 @@ import { sql } from 'drizzle-orm'
 import type { Finding } from '../../base/api/diagnosis.ts'
 import { isLocalDatabase } from '../../postgres/db/address/is-local.ts'
 import { belongsToEnvironment, readOwner } from '../../postgres/db/environment.ts'
-import { findLostData } from '../../postgres/db/migrate/lost-data.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { insecureTargetsText } from '../../webhooks/sending/targets/insecure-targets.ts'
-
-/** Whether a dump or a restore has left something out. */
-export async function lostData(db: Db): Promise<Finding[]> {
-  const text = await findLostData(db)
-  return text === null ? [] : [{ level: 'fail', topic: 'data', text }]
-}
 
 export const namingAdvice: string =
   'Only if it is production, first set MILLRACE_ENVIRONMENT=production for every deployed process (Vercel and Netlify set their own), then run `millrace adopt --keep-identity --environment production`. Any other needs a name of its own: see `millrace adopt --help`'
