@@ -83,6 +83,7 @@ describe('the check of a value against its schema', () => {
     [{ format: 'ipv4' }, '256.1.1.1', ' must be a valid ipv4'],
     [{ format: 'ipv6' }, '::1', null],
     [{ format: 'uri' }, 'https://example.com/a?b', null],
+    [{ format: 'uri' }, ' \0Git+s\ts\nh://a', null],
     [{ format: 'uri' }, '/a', ' must be a valid uri'],
     [{ format: 'colour' }, 'whatever', null],
   ])('%j finds of %j: %s', (schema, value, expected) => {
@@ -188,6 +189,19 @@ describe('the check of a value against its schema', () => {
     const [mistakeIn, budget] = [compileSchema(schema), budgetFor(values.length)]
     for (const one of values) mistakeIn(one, budget)
     expect(process.cpuUsage(before).user / 1000).toBeLessThan(5000)
+  })
+
+  it.each<[string, Schema, unknown, number]>([
+    [
+      'links that may be relative',
+      { items: { anyOf: [{ format: 'uri' }, { pattern: '^/' }] } },
+      Array(20).fill('/cart'),
+      10_000,
+    ],
+    ['an image in a URL', { format: 'uri' }, `data:image/png;base64,${'A'.repeat(100_000)}`, 200],
+  ])('has enough steps for a batch with %s', (_, schema, value, count) => {
+    const [mistakeIn, budget] = [compileSchema(schema), budgetFor(count)]
+    expect(Array.from({ length: count }, () => mistakeIn(value, budget)).find(Boolean)).toBeUndefined()
   })
 
   it('refuses hundreds of Unicode properties in a new schema, but loads them from a stored one', () => {

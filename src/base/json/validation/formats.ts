@@ -44,9 +44,14 @@ export function formatProblem(name: string, text: string): string {
 }
 
 function isUrl(text: string, spend: Spend): boolean {
+  // these need no parser, whose steps would use up the budget of an ordinary batch: inline data, and a relative link
+  if (/^data:\w/i.test(text)) return true
+  spend(10 + text.length / 2)
+  const joined = text.replace(/[\t\n\r]+/g, '')
+  if (!/^[^!-~]*[a-z][a-z\d+.-]*:/i.test(joined)) return false
   // these schemes convert their host to Punycode, in quadratic time
-  const host = /^\W*(?:https?|wss?|ftp|file):[/\\]*([^/?#]*)/i.exec(text.replace(/[\t\n\r]+/g, ''))?.[1] ?? ''
-  spend(10 + text.length / 2 + host.length ** 2 / 32)
+  const host = /^\W*(?:https?|wss?|ftp|file):[/\\]*([^/?#]*)/i.exec(joined)?.[1] ?? ''
+  spend(host.length ** 2 / 32)
   if (parseUrl(text) !== undefined) return true
   // the parser has thrown an error
   spend(300)
