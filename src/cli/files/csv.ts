@@ -25,7 +25,9 @@ const firstLines = /^\s*(?:"?sep=(.).*\s+)?(.*)([\r\n])?/i
  */
 export async function* readCsv(source: Source): AsyncGenerator<CsvRow, void, undefined> {
   const [start, { chunks }] = await peek(source, (bytes) => Boolean(firstLines.exec(String(bytes))![3]))
-  const [, named, header = ''] = firstLines.exec(String(start))!
+  const [, named, line = ''] = firstLines.exec(String(start))!
+  // a name in quotes can have separators and spaces of its own
+  const header = line.replace(/(?<=^|[,;\s])(?:"[^"]*"?)+/g, '""')
   const separator =
     named ?? [',', ';', '\t'].toSorted((a, b) => header.split(b).length - header.split(a).length)[0]!
   const trim =

@@ -105,6 +105,18 @@ it.each([' as typed ', ' "Big" shop', ' "quoted"', ' "open'])(
   },
 )
 
+it.each([
+  ['id,"Notes, own"\n a , b', [' a ', ' b']],
+  ['id;"Notes, own, ""old"", new"\n a ; b', [' a ', ' b']],
+  ['id, "Notes, own"\n a , b', ['a', 'b']],
+  ['size 5";id\n a ; b', [' a ', ' b']],
+])('takes no separator or spaces from inside the quotes of a header: %j', async (text, expected) => {
+  const source = { chunks: Readable.from([Buffer.from(text)]), totalBytes: null }
+  const found: unknown[] = []
+  for await (const { cells } of readCsv(source)) found.push(cells)
+  expect(found[1]).toEqual(expected)
+})
+
 it('drops the same spaces wherever a chunk ends', async () => {
   const bytes = Buffer.from('a, b\r\n\r\n"1\n", " 2" \r\n , ""\n3, "" \n4, ')
   for (let at = 0; at <= bytes.length; at++) {
