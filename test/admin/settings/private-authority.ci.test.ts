@@ -80,6 +80,16 @@ describe.runIf(hasOpenssl)('a private authority as text', () => {
     expect(await connectTo(anyHost, other)).toContain("another authority's")
   })
 
+  it.each(['\n', '\r\n', '\r'])('can also be a file whose lines end with %j', async (end) => {
+    const folder = folderWith({
+      'own.pem': ca.replaceAll('\n', end),
+      'other.pem': other.replaceAll('\n', end),
+    })
+    const url = `${await behindTls(database.url, () => right)}?sslrootcert=${folder}`
+    expect(await connectTo(`${url}/own.pem`, '')).toBe('connected')
+    expect(await connectTo(`${url}/other.pem`, '')).toContain("another authority's")
+  })
+
   it('reaches commands, apps, functions and the direct connection of postgres.js', async () => {
     const url = `${await behindTls(database.url, () => right)}?sslmode=require`
     const env = { DATABASE_URL: url, MILLRACE_DATABASE_CA: ca.replaceAll('\n', ' ') }

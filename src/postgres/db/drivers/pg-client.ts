@@ -15,6 +15,10 @@ export const preferredTls: object = { rejectUnauthorized: false }
 class Client extends pg.Client {
   constructor(config?: pg.ClientConfig) {
     super(config)
+    // Node ignores an authority whose lines end with a carriage return alone, and `pg` has read its file as it is
+    const { ca } = Object(this.ssl) as { ca?: unknown }
+    if (typeof ca === 'string' && /\r(?!\n)/.test(ca))
+      Object.assign(this.ssl, { ca: ca.replace(/\r\n?/g, '\n') })
     if (config?.ssl === preferredTls) makeTlsOptional(this, 'if-not-offered')
     const { stream } = this.connection
     const hasName = isIP(this.host) === 0 && !this.host.startsWith('/')
