@@ -74,6 +74,9 @@ export function withoutFromFiles<Found extends FoundSettings>(found: Found, name
   return { ...found, env: kept(found.env), sources: kept(found.sources) }
 }
 
+/** A name, its value up to a `#`, and what follows that without a space. */
+const cutLines = /^[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:]([^#\n]*)#(\S+)/gm
+
 function readEnvFile(folder: string, name: string, warn: (line: string) => void): EnvFile {
   let bytes = Buffer.alloc(0)
   try {
@@ -98,9 +101,9 @@ function readEnvFile(folder: string, name: string, warn: (line: string) => void)
     unreadable[setting] = `${name}: write ${setting} as ${setting}=value`
   for (const cause of new Set([text.includes('\0') && mixed, ...Object.values(unreadable)]))
     if (cause) warn(cause)
-  for (const [setting, value] of Object.entries(values)) {
-    const rest = value && ownName.test(setting) && /^\S+/.exec(text.split(`${value}#`)[1] ?? '')?.[0]
-    if (!rest) continue
+  for (const [, setting = '', kept = '', rest = ''] of text.matchAll(cutLines)) {
+    const value = kept.trimStart()
+    if (!ownName.test(setting) || value !== values[setting] || value === '') continue
     // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
     if (value.includes('://') && rest.includes('@')) values[setting] = `${value}#@`
     else warn(`${name}: ${setting} ends at its #, which starts a comment outside of quotes`)

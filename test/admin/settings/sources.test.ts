@@ -82,6 +82,13 @@ describe('.env files', () => {
     expect(said).toEqual(['.env: MILLRACE_KEY ends at its #, which starts a comment outside of quotes'])
   })
 
+  it("mind no # in another variable's value", () => {
+    const { env, said } = inFolder({
+      '.env': 'MILLRACE_SLEEP=1\nPW="a1#b"\nMILLRACE_URL=https://a.test\nHELP=https://a.test#ask@a.test',
+    })
+    expect([env.MILLRACE_URL, said]).toEqual(['https://a.test', []])
+  })
+
   it('do not cut a password at #', () => {
     const io = inFolder({ '.env': 'DATABASE_URL=postgres://app:4711#x@a.test/shop' })
     expect(() => settingsIn(io)).toThrow('# is %23')
