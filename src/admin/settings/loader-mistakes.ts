@@ -14,7 +14,7 @@ const signs: [RegExp, string][] = [
   ],
   [/^["'][^"']*$/, 'has a quote that is never closed'],
   [
-    /\$\{[{\w. ]+(?:\}|:-)|^["']?\$[A-Z_]+["']?$|@\$[A-Z_]+(?:[:/]|$)/,
+    /\$\{[{\w. ]+(?:\}|:-)|^["']?\$[A-Z_]+["']?$|^[^=]*@\$[A-Z_]+(?:[:/][^@]*)?$/,
     "refers to a variable that is not set, or that its loader doesn't replace: write the value itself",
   ],
 ]

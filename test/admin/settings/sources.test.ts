@@ -136,6 +136,8 @@ describe("a setting that another tool's loader has read", () => {
     { DATABASE_URL: `export DATABASE_URL=${address}` },
     { DATABASE_URL: 'postgres://app:$A@$B@db.test/shop' },
     { DATABASE_URL: "host=db.test password='a #b'" },
+    { DATABASE_URL: 'host=db.test password=P@$S' },
+    { DATABASE_URL: 'postgres://app:P@$S:1@db.test/shop' },
     { MILLRACE_DATA_DIR: '/data/shop #2' },
     { MILLRACE_ALLOWED_ORIGINS: 'https://a.test\r\nhttps://b.test' },
     { '\ufeffDATABASE_URL': address, DATABASE_URL: address },
