@@ -329,8 +329,8 @@ function origin(value: string): string {
 
 function text(env: Environment, name: string): string | null {
   const value = exactText(env, name) ?? ''
-  // a bundle of certificates can have comments, and a folder any name
-  if (name !== 'MILLRACE_DATABASE_CA' && name !== 'MILLRACE_DATA_DIR') assertLoaded(name, value)
+  // a bundle of certificates can have comments, a folder any name, and PGHOST may only be meant for other tools
+  if (!['MILLRACE_DATABASE_CA', 'MILLRACE_DATA_DIR', 'PGHOST'].includes(name)) assertLoaded(name, value)
   return unquoted(value) || null
 }
 

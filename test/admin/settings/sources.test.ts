@@ -138,6 +138,7 @@ describe("a setting that another tool's loader has read", () => {
     { DATABASE_URL: "host=db.test password='a #b'" },
     { DATABASE_URL: 'host=db.test password=P@$S' },
     { DATABASE_URL: 'postgres://app:P@$S:1@db.test/shop' },
+    { DATABASE_URL: address, PGHOST: 'localhost # for psql' },
     { MILLRACE_DATA_DIR: '/data/shop #2' },
     { MILLRACE_ALLOWED_ORIGINS: 'https://a.test\r\nhttps://b.test' },
     { '\ufeffDATABASE_URL': address, DATABASE_URL: address },
