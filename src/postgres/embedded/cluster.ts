@@ -45,7 +45,7 @@ export async function ensureCluster(
   // The built-in C.UTF-8 is the same on every system. The one of libc is missing on some, and without any
   // locale the encoding would be SQL_ASCII.
   const locale = ['--encoding=UTF8', '--locale=C', '--locale-provider=builtin', '--builtin-locale=C.UTF-8']
-  const { ok, output } = await runProgram(program(programs, 'initdb'), [aside, ...login, ...locale], identity)
+  const { ok, output } = await runProgram(program(programs, 'initdb'), [...login, ...locale, aside], identity)
   await rm(passwordFile)
   if (ok) return rename(aside, clusterDir)
   const reason = /.*error:.*/.exec(output)?.[0] ?? output.slice(-500)

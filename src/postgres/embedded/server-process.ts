@@ -33,7 +33,7 @@ export async function startServer(
   // crash recovery of a large folder on a slow disk takes a while
   const control = spawn(
     program(cluster.programs, 'pg_ctl'),
-    ['start', '--silent', '--timeout=120', ...flags],
+    ['--silent', '--timeout=120', ...flags, 'start'],
     {
       ...options,
       detached: true,
@@ -65,7 +65,7 @@ export async function stopServer({ clusterDir, programs, identity }: Cluster): P
     if ((await livePostmaster(clusterDir)) === undefined) return
     await runProgram(
       program(programs, 'pg_ctl'),
-      ['stop', '-D', clusterDir, '-m', mode, '-t', '30'],
+      ['-D', clusterDir, '-m', mode, '-t', '30', 'stop'],
       identity,
     )
   }

@@ -15,7 +15,7 @@ import { createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import pg from 'pg'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import {
   startEmbeddedPostgres,
   type EmbeddedPostgres,
@@ -37,6 +37,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(original, { recursive: true }))
 
 afterEach(async () => {
+  vi.unstubAllEnvs()
   for (const folder of folders.splice(0)) {
     const postmaster = await livePostmaster(join(folder, 'pgdata'))
     if (postmaster !== undefined) process.kill(postmaster.pid, 'SIGQUIT')
@@ -140,6 +141,14 @@ describe('the embedded Postgres', () => {
     renameSync(await usedFolder(), folder)
     const server = await start(folder)
     expect(await query(server.url, 'show data_directory')).toEqual([{ data_directory: server.clusterDir }])
+    await server.stop()
+    expect(await readPostmaster(server.clusterDir)).toBeUndefined()
+  })
+
+  it('is set up where options have to come before other arguments', async () => {
+    vi.stubEnv('POSIXLY_CORRECT', '1')
+    const server = await start(newFolder())
+    expect(await query(server.url, 'select 1 as one')).toEqual([{ one: 1 }])
     await server.stop()
     expect(await readPostmaster(server.clusterDir)).toBeUndefined()
   })
