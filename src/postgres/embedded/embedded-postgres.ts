@@ -79,19 +79,26 @@ async function startLocked(options: EmbeddedPostgresOptions): Promise<EmbeddedPo
   const identity = await postgresIdentity()
   const password = await readOrMakePassword(dataDir)
   const clusterDir = await placeCluster(dataDir, password, identity)
-  const programs = await obtainPostgres({ ...options, clusterDir, identity })
-  const cluster = { clusterDir, programs, identity }
+  // this can mean a download, which a process that only attaches must not depend on
+  let cluster: Cluster | undefined
+  const obtain = async (): Promise<Cluster> =>
+    (cluster ??= {
+      clusterDir,
+      identity,
+      programs: await obtainPostgres({ ...options, clusterDir, identity }),
+    })
   const running = await findServer(clusterDir, password)
   if (running !== undefined)
     log.info({ port: running, dataDir }, 'The embedded Postgres is already running: using it')
-  const port = running ?? (await start(cluster, password, options))
+  const port = running ?? (await start(await obtain(), password, options))
   const leave = joinUsers(dataDir)
   let stopped: Promise<void> | undefined
   return {
     url: embeddedUrl(password, port),
     clusterDir,
     attached: running !== undefined,
-    stop: () => (stopped ??= withStartLock(dataDir, async () => (leave() ? stopServer(cluster) : undefined))),
+    stop: () =>
+      (stopped ??= withStartLock(dataDir, async () => (leave() ? stopServer(await obtain()) : undefined))),
   }
 }
 

@@ -200,6 +200,17 @@ describe('several starts on one folder', () => {
     },
   )
 
+  it('need no programs to attach, and to leave before the last', async () => {
+    const folder = await usedFolder()
+    const owner = await start(folder)
+    const bin = newFolder(0o777)
+    writeFileSync(join(bin, 'postgres'), '#!/bin/sh\ntouch "$0.asked"\n', { mode: 0o755 })
+    vi.stubEnv('PATH', `${bin}:${process.env.PATH}`)
+    await (await start(folder)).stop()
+    expect(existsSync(join(bin, 'postgres.asked'))).toBe(false)
+    await owner.stop()
+  })
+
   it('attach to the server of a process that was killed', async () => {
     const folder = await usedFolder()
     const killed = await startElsewhere(folder)
