@@ -13,7 +13,7 @@ import { addInit } from './init/init.ts'
 import type { Cli } from './io.ts'
 import { addListen } from './listen/listen.ts'
 import { addMigrate } from './migrate.ts'
-import { packageVersion } from '../runtime/node/package-version.ts'
+import { version } from '../base/api/version.ts'
 import { addPublish } from './publish/publish.ts'
 import { checkRepeatedOptions } from './repeated-options.ts'
 import { addReseal } from './reseal.ts'
@@ -59,7 +59,7 @@ Try it (with \`millrace dev\` running in this folder):
 export function createProgram(cli: Cli): Command {
   const program = new Command('millrace')
     .description('Durable event streams in your own Postgres, delivered as signed webhooks.')
-    .version(packageVersion(), '-V, --version', 'print the version')
+    .version(version, '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .exitOverride()
     .hook('preAction', () => assertOneDatabaseIn(cli.io))

@@ -2,7 +2,7 @@ import { attempt } from '../../admin/findings/checks.ts'
 import { namingAdvice } from '../../admin/findings/installation-findings.ts'
 import type { DeploymentReport, Diagnosis, Finding } from '../../base/api/diagnosis.ts'
 import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
-import { packageVersion } from '../../runtime/node/package-version.ts'
+import { version as ownVersion } from '../../base/api/version.ts'
 import { findServer } from '../connection.ts'
 import type { Io } from '../io.ts'
 import { counted } from '../../base/errors/text.ts'
@@ -88,8 +88,8 @@ async function diagnose(app: DeployedApp): Promise<Diagnosis | null> {
 
 function appFinding({ url }: DeployedApp, { version, platform, jobs }: Diagnosis): Finding {
   const text = `${url} runs Millrace ${version} on ${platform}, with ${counted(jobs, 'job')}`
-  if (version === packageVersion()) return { level: 'ok', topic: 'app', text }
-  return { level: 'warn', topic: 'app', text: `${text}. This command is version ${packageVersion()}` }
+  if (version === ownVersion) return { level: 'ok', topic: 'app', text }
+  return { level: 'warn', topic: 'app', text: `${text}. This command is version ${ownVersion}` }
 }
 
 function migrationFinding({ migrations: { applied, missing, unknown } }: Diagnosis): Finding {

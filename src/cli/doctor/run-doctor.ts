@@ -10,7 +10,7 @@ import { findServer } from '../connection.ts'
 import type { Cli, Io } from '../io.ts'
 import { findOtherDatabase } from '../other-database.ts'
 import type { OpenedDatabase } from '../../runtime/node/open-database.ts'
-import { packageVersion } from '../../runtime/node/package-version.ts'
+import { version } from '../../base/api/version.ts'
 import { printableJson } from '../printable.ts'
 import { createStyle } from '../style.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
@@ -36,7 +36,7 @@ export async function runDoctor(cli: Cli, json: boolean, target?: Target): Promi
       io.stdout.write(json ? `${printableJson(finding)}\n` : findingLine(finding, style))
     }
   }
-  const text = `Millrace ${packageVersion()} on Node ${process.versions.node}, ${process.platform}`
+  const text = `Millrace ${version} on Node ${process.versions.node}, ${process.platform}`
   report([{ level: 'ok', topic: 'version', text }])
   if (target !== undefined) return checkDeployed(io, target, report)
   report(await httpServer(io))

@@ -1,4 +1,5 @@
 import type { Hono } from 'hono'
+import { version } from '../../base/api/version.ts'
 import { createApi } from '../host/api.ts'
 import type { Dispatcher } from '../host/dispatcher.ts'
 import type { Resources } from '../host/resources.ts'
@@ -7,7 +8,6 @@ import { docRoutes } from '../../server/http/openapi/doc-routes.ts'
 import { mcpRoutes } from '../../server/mcp/mcp-routes.ts'
 import { consoleSite } from './console/console-site.ts'
 import { onlyFromHere } from './console/only-from-here.ts'
-import { packageVersion } from './package-version.ts'
 
 /** The options of {@link createApiApp}. */
 export interface ApiSetup {
@@ -37,7 +37,7 @@ export async function createApiApp(
   const shutdown = new AbortController()
   const app = await createApi(resources, dispatcher, {
     shutdown: shutdown.signal,
-    docRoutes: docRoutes(packageVersion()),
+    docRoutes: docRoutes(version),
     mcpRoutes: mcpRoutes(mcp),
     ...(local && { receiverRoutes }),
   })

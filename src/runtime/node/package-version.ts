@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 
 /**
  * The folder of package.json. Sources and build have different depths below it, so this looks for it upwards.
@@ -11,9 +11,4 @@ export function packageFolder(): URL {
     folder = above
   }
   return folder
-}
-
-export function packageVersion(): string {
-  const text = readFileSync(new URL('package.json', packageFolder()), 'utf8')
-  return (JSON.parse(text) as { version: string }).version
 }

@@ -1,6 +1,6 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { packageVersion } from '../../../src/runtime/node/package-version.ts'
+import { version } from '../../../src/base/api/version.ts'
 import { startReceiver, type ReceivedRequest } from '../../support/receiver.ts'
 import { hosts, type McpHost } from './support/hosts.ts'
 import { rpc, secret, signatureOf, type RpcOptions } from './support/rpc.ts'
@@ -198,7 +198,7 @@ describe('the protocol', () => {
     expect(begun.result).toMatchObject({
       protocolVersion: '2025-06-18',
       capabilities: { tools: {}, events: {} },
-      serverInfo: { version: packageVersion() },
+      serverInfo: { version },
     })
     expect((await call('tools/list', {}, older)).result?.tools).toHaveLength(5)
     expect((await call('initialize', { protocolVersion: '1999-01-01' }, older)).result).toMatchObject({
