@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import type { DiskUse } from '../../base/api/overview.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../postgres/db/run.ts'
 import { relationOf, sampleShare } from '../../postgres/db/sample-share.ts'
 
 /** How much of the events is read, however many there are. */
@@ -19,7 +19,7 @@ const maxNamed = 5
 export async function readDiskUse(db: Db): Promise<DiskUse> {
   const events = relationOf(db, 'events')
   const share = sampleShare(events, samplePages)
-  const [row] = await runQuery<{ disk: string }>(
+  return queryJson<DiskUse>(
     db,
     sql`with sampled as (
         select e.stream_id, min(e.published_at) as first_at, sum(b.bytes)::float8 as bytes,
@@ -47,5 +47,4 @@ export async function readDiskUse(db: Db): Promise<DiskUse> {
         'streams', (select coalesce(json_agg(s), '[]') from (
           select * from streams s order by s.bytes desc, s.name limit ${maxNamed}::integer) s))::text as disk`,
   )
-  return JSON.parse(row!.disk) as DiskUse
 }

@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { ReaderProgress } from '../../base/api/reader.ts'
 import { jobReaders, lagMs, missedBy, readerOfRow, unreadEvents } from '../../events/streams/unread.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { runQuery } from '../../postgres/db/run.ts'
+import { queryJson } from '../../postgres/db/run.ts'
 
 /** How many of each kind get a series. Webhooks get none, because there is one for each customer. */
 export const maxReaders = 500
@@ -16,7 +16,7 @@ interface MeasuredReader extends Omit<ReaderProgress, 'unread'> {
 /** How far the operator's consumers and the jobs on events are behind. One statement. */
 export async function measureReaders(db: Db): Promise<MeasuredReader[]> {
   const { streams, offsets } = db.tables
-  const [row] = await runQuery<{ found: string }>(
+  return queryJson<MeasuredReader[]>(
     db,
     sql`select coalesce(json_agg(json_build_object('stream', (select s.name from ${streams} s where s.id = r.stream_id),
         'kind', r.kind, 'reader', r.name, 'lagMs', ${lagMs}, 'missed', ${missedBy(db, readerOfRow)})), '[]')::text as found
@@ -28,5 +28,4 @@ export async function measureReaders(db: Db): Promise<MeasuredReader[]> {
         (select ${readerOfRow} from (${jobReaders(db)}) r where r.consumer is null limit ${maxReaders}::integer)) r
       cross join lateral ${unreadEvents(db, readerOfRow)} u`,
   )
-  return JSON.parse(row!.found) as MeasuredReader[]
 }

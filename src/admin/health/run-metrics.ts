@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../postgres/db/run.ts'
 import { createValues, headOf, histogramLines, lineOf, type Labels, type Values } from './metric-text.ts'
 
 /** What `measure_jobs.sql` returns. */
@@ -25,11 +25,7 @@ const outcomes = ['succeeded', 'failed', 'cancelled']
 
 /** Counts the runs that have ended since the last call, in any process, and reads the backlogs. One statement. */
 export async function measureJobs(db: Db): Promise<MeasuredJobs> {
-  const [row] = await runQuery<{ found: string }>(
-    db,
-    sql`select ${qualified(db, 'measure_jobs')}()::text as found`,
-  )
-  return JSON.parse(row!.found) as MeasuredJobs
+  return queryJson<MeasuredJobs>(db, sql`select ${qualified(db, 'measure_jobs')}()::text as found`)
 }
 
 /** The gauge that says which others have stopped counting. It has their labels, and their name as `metric`. */

@@ -4,7 +4,7 @@ import type { MillraceError } from '../../base/errors/millrace-error.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../postgres/db/run.ts'
 import { explainStall, isOfJob, needsSender, type Deliverers, type FoundStall } from './explain-stall.ts'
 import { withHoldUps } from './held-up.ts'
 import { listWorkers, readRefusal } from './workers.ts'
@@ -34,7 +34,7 @@ export async function readStalls(db: Db, scan: number = usualScan, mayBeLate = t
   const { schedules, drainSlots } = db.tables
   const named = (kind: SQL, order = sql`k.since`): SQL =>
     sql`(select * from ${kind} k order by ${order}, k.name limit ${maxNamed}::integer)`
-  const [row] = await runQuery<{ found: string }>(
+  const { counts, oldest, maySeeWorkers, ...known } = await queryJson<Found>(
     db,
     sql`with overdue as materialized (
         select * from ${qualified(db, mayBeLate ? 'overdue_webhooks' : 'overdue_retries')}(${stalledBefore}, ${scan}::integer)
@@ -74,7 +74,6 @@ export async function readStalls(db: Db, scan: number = usualScan, mayBeLate = t
         'cronIsRecent', bool_or(d.until > now()) filter (where d.slot = 0))::text as found
       from ${drainSlots} d`,
   )
-  const { counts, oldest, maySeeWorkers, ...known } = JSON.parse(row!.found) as Found
   const workers = maySeeWorkers && oldest.some(({ cause }) => cause === null) ? await listWorkers(db) : []
   const mayBeLeft = maySeeWorkers && known.slots > 0 && oldest.some(needsSender)
   const deliverers = { ...known, workers, refusal: mayBeLeft ? await readRefusal(db) : null }

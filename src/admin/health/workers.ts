@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import { version } from '../../base/api/version.ts'
 import type { ListedWorker } from '../../base/api/worker.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import type { SendRefusal } from '../../base/errors/send-refusal.ts'
 
@@ -37,7 +37,7 @@ export function workerNote(name: string, code: WorkerCode = {}): WorkerNote {
 
 /** The processes by name, and then the drains, the latest first (O1). One statement, which writes nothing. */
 export async function listWorkers(db: Db): Promise<ListedWorker[]> {
-  const [row] = await runQuery<{ workers: string }>(
+  return queryJson<ListedWorker[]>(
     db,
     sql`select coalesce(json_agg(l order by case when w.kind = 'drain' then w.seen_at end desc, w.name), '[]')::text as workers
       from ${qualified(db, 'present_workers')}() p join ${db.tables.workers} w on w.name = p.o_name, lateral (
@@ -45,7 +45,6 @@ export async function listWorkers(db: Db): Promise<ListedWorker[]> {
           ${isoText(sql`w.started_at`)} as "startedAt",
           ${isoText(sql`(case when p.o_state = 'listening' then now() else w.seen_at end)`)} as "lastSeenAt") l`,
   )
-  return JSON.parse(row!.workers) as ListedWorker[]
 }
 
 /** Why the latest drain has left webhooks and targets to a forwarder (W6); null: it could send. One statement. */

@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { CheckedType, JsonSchema } from '../../base/api/event-type.ts'
 import { budgetFor } from '../../base/json/validation/check.ts'
 import type { Executor } from '../../postgres/db/port.ts'
-import { runQuery } from '../../postgres/db/run.ts'
+import { queryJson } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { checkOfText } from './catalogue.ts'
 
@@ -56,7 +56,7 @@ function unchecked(type: string, undescribed: number): CheckedType {
 async function readRecent(on: Executor, stream: string): Promise<Recent> {
   const { streams, eventTypes, events } = on.tables
   const since = sql`now() - ${maxAgeHours}::double precision * interval '1 hour'`
-  const [row] = await runQuery<{ recent: string }>(
+  return queryJson<Recent>(
     on,
     sql`with recursive s as (select s.id, s.starts_after from ${streams} s where s.name = ${stream}::text),
       t as (
@@ -87,5 +87,4 @@ async function readRecent(on: Executor, stream: string): Promise<Recent> {
             select t.type from ${eventTypes} t where t.stream_id = (select id from s))
           group by w.type order by w.type collate "C"))::text as recent`,
   )
-  return JSON.parse(row!.recent) as Recent
 }

@@ -6,7 +6,7 @@ import { fixedStatement } from '../../postgres/db/fixed-statement.ts'
 import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson, runQuery } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertLocalName, assertReadableName } from '../../base/names/names.ts'
 import { readerOfRow } from './unread.ts'
@@ -107,14 +107,13 @@ async function readPlace(
   after: number | null,
 ): Promise<ConsumerPlace & { first: number | null }> {
   const { offsets, readerStates } = on.tables
-  const [row] = await runQuery<{ place: string }>(
+  return queryJson<ConsumerPlace & { first: number | null }>(
     on,
     sql`select json_build_object('after', p.after, 'first', ${qualified(on, 'next_event')}(${streamIdOf(on, id)}, p.after),
         'missed', coalesce((select r.missed_lately from ${readerStates} r where ${isStateOf(on, id)} and r.missed_through > p.after), 0)
       )::text as place
       from (select coalesce(${after}::bigint, (select o."offset" from ${offsets} o where ${isRowOf(on, id)}), 0) as after offset 0) p`,
   )
-  return JSON.parse(row!.place) as ConsumerPlace & { first: number | null }
 }
 
 /**

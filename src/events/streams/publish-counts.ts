@@ -1,6 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson, runQuery } from '../../postgres/db/run.ts'
 import { countsOf, stepOf, type Steps } from '../../postgres/db/time-steps.ts'
 import { storedEvents } from './stored-events.ts'
 
@@ -59,7 +59,7 @@ async function estimate(db: Db, steps: Steps): Promise<number[]> {
     from ${streams} c cross join lateral (
       select * from ${events} x where x.stream_id = c.id and x."offset" > ${after} order by x."offset" limit 1
     ) e order by e."offset" limit 1)`
-  const [row] = await runQuery<{ found: string }>(
+  const found = await queryJson<{ samples: Sample[] | null; windows: number[] }>(
     db,
     sql`with ${activeStreams(db, steps)},
       clocks as materialized (select a.id from active a order by a.last desc limit ${clocks}::integer),
@@ -84,7 +84,6 @@ async function estimate(db: Db, steps: Steps): Promise<number[]> {
             from ends n cross join generate_series(0, n.windows - 1) i) w)
       )::text as found`,
   )
-  const found = JSON.parse(row!.found) as { samples: Sample[] | null; windows: number[] }
   const shares = found.windows.map((count) => count / windowLength)
   return spread(0, withoutGaps(found.samples ?? [], shares), steps)
 }

@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../postgres/db/run.ts'
 import type { WatchedTable } from './watched-tables.ts'
 
 /** Counting more could take longer than a statement may. */
@@ -21,7 +21,7 @@ export async function planBackfill(db: Db, watched: WatchedTable): Promise<Backf
   const type = sql`${`${watched.eventName}.backfilled`}::text`
   const streamId = sql`(select s.id from ${streams} s where s.name = ${watched.stream}::text)`
   const isReached = sql`${watched.tenantColumn !== null}::boolean`
-  const [row] = await runQuery<{ plan: string }>(
+  return queryJson<BackfillPlan>(
     db,
     sql`with readers (kind, name, is_shared) as (
         select 'webhook', concat(w.id, ' ', w.url), w.tenant is null from ${webhooks} w
@@ -44,5 +44,4 @@ export async function planBackfill(db: Db, watched: WatchedTable): Promise<Backf
             'names', (array_agg(r.name order by r.is_shared desc, r.name))[1 : ${maxNamed}::integer])
           from readers r group by r.kind order by r.kind desc))::text as plan`,
   )
-  return JSON.parse(row!.plan) as BackfillPlan
 }

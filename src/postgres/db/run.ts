@@ -38,6 +38,12 @@ export async function runQuery<Row extends object>(on: Executor, statement: SQL)
   return (rows ?? []) as Row[]
 }
 
+/** Runs a statement that always returns one row, whose only column is JSON as text, and parses that. */
+export async function queryJson<Value>(on: Executor, statement: SQL): Promise<Value> {
+  const [row] = await runQuery<Record<string, string>>(on, statement)
+  return JSON.parse(Object.values(row!)[0]!) as Value
+}
+
 type Limit = <T>(query: PromiseLike<T>) => Promise<T>
 const limitsBySession = new WeakMap<object, Limit>()
 

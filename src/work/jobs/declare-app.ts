@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { splitRates } from '../queues/configure-queue.ts'
 import { loadCalendar, nextBoundary, validateTiming } from '../schedules/timing.ts'
@@ -75,11 +75,10 @@ export async function declareApp(
 
 async function ask(db: Db, request: object): Promise<Answer> {
   const json = JSON.stringify({ ...request, environment: db.environment })
-  const [row] = await runQuery<{ answer: string }>(
+  return queryJson<Answer>(
     db,
     sql`select ${qualified(db, 'declare_app')}(${json}::text::jsonb)::text as answer`,
   )
-  return JSON.parse(row!.answer) as Answer
 }
 
 async function cronTimesOf(jobs: readonly StoredJob[], now: Date): Promise<Record<string, Date | null>> {

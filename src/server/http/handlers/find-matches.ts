@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Matches } from '../../../base/api/matches.ts'
 import { bigintArray, textArray } from '../../../postgres/db/array-literal.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { queryJson, runQuery } from '../../../postgres/db/run.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
 import { findByKey, joinFound } from '../../../events/streams/find-by-key.ts'
 import { pastedText } from '../../../events/streams/key-search.ts'
@@ -66,11 +66,7 @@ async function findWithNameLast(
   const [, key, name] = /^(\D*\d\S*)\s+(.+)$/.exec(text) ?? []
   if (name === undefined) return undefined
   const turned = `${name} ${key}`
-  const [row] = await runQuery<{ guesses: string }>(
-    db,
-    sql`select (${guessTenants(db, turned)})::text as guesses`,
-  )
-  const guesses = JSON.parse(row!.guesses) as Guess[]
+  const guesses = await queryJson<Guess[]>(db, sql`select (${guessTenants(db, turned)})::text as guesses`)
   if (guesses.length === 0) return undefined
   const found = await findEvents(db, turned, guesses)
   return found.byKey.events.length > 0 ? found : undefined

@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Overview } from '../../../base/api/overview.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../../postgres/db/run.ts'
+import { qualified, queryJson } from '../../../postgres/db/run.ts'
 import { readDiskUse } from '../../../admin/health/disk.ts'
 import { readFormatProblems } from '../../../admin/health/format-problems.ts'
 import { explainSnapshot, readOldestSnapshot } from '../../../admin/health/old-snapshot.ts'
@@ -107,7 +107,7 @@ function cappedFields({ backlog: { capped }, troubled, runs, plain }: Counts): s
 }
 
 async function readCounts(db: Db): Promise<Counts> {
-  const [row] = await runQuery<{ counts: string }>(
+  return queryJson<Counts>(
     db,
     sql`select json_build_object('backlog', ${withoutIds(sql`b.backlog`)}, 'failing', ${failing(db, sql`b.backlog -> 'failingIds'::text`)},
         'troubled', ${troubledJson(db, sql`b.backlog`)},
@@ -116,7 +116,6 @@ async function readCounts(db: Db): Promise<Counts> {
         'runs', ${messageCounts(db, true)}, 'plain', ${messageCounts(db, false)}, 'schedules', ${nextSchedules(db)})::text as counts
       from (select ${backlogJson(db, maxRows)} as backlog offset 0) b`,
   )
-  return JSON.parse(row!.counts) as Counts
 }
 
 /** Jobs and other queues have their own limits, so that neither hides the other. Each order chooses an index. */

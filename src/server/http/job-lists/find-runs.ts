@@ -11,7 +11,7 @@ import { assertLabel, assertTenant } from '../../../base/names/labels.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Executor } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { queryJson } from '../../../postgres/db/run.ts'
 import { runState } from '../../../work/steps/get-run.ts'
 import { firstRows, joinRun, placeOf, unfinished, type FoundRuns, type Place } from './run-rows.ts'
 import { searchInputs } from './search-inputs.ts'
@@ -49,7 +49,7 @@ async function findPage(on: Executor, job: string, query: RunQuery, limit: numbe
     ...(hasEnded === true ? [] : [unfinishedRuns(on, query, before)]),
     ...(hasEnded === false ? [] : [endedRuns(on, query, before)]),
   ].map((source) => search(source, matches(on, query), before, limit + 1))
-  const [row] = await runQuery<{ found: string }>(
+  const found = await queryJson<{ hasJob: boolean; stop: string | null; lines: FoundRuns['page'] }>(
     on,
     sql`with job as materialized (select q.id from ${on.tables.queues} q where q.name = ${job}::text and q.is_job),
       seen as materialized (${sql.join(sources, sql` union all `)}),
@@ -59,7 +59,6 @@ async function findPage(on: Executor, job: string, query: RunQuery, limit: numbe
       )::text as found from seen s
       where s.matches and not exists (select from stop p where (s.at, s.id) < (p.at, p.id))`,
   )
-  const found = JSON.parse(row!.found) as { hasJob: boolean; stop: string | null; lines: FoundRuns['page'] }
   const { page, next } = pageOf(found.lines, limit, ({ cursor }) => cursor)
   return { hasJob: found.hasJob, page, next: next ?? found.stop }
 }

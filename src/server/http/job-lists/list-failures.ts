@@ -1,7 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { FailureGroup, FailureState, JobFailures } from '../../../base/api/job-failures.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { queryJson } from '../../../postgres/db/run.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
 import { patternOf } from './error-pattern.ts'
 import { deadError, queueOfJob, retryingError } from './failure-rows.ts'
@@ -48,7 +48,7 @@ export async function listFailures(db: Db, job: string): Promise<JobFailures> {
     select json_agg(json_build_array(g.error, g.count, g.id, (date_part('epoch', g.at) * 1000::double precision)::bigint)) from (
       select f.error collate "C" as error, count(*) as count, ${runId} as id, ${at} as at
       from ${from} f where f.error is not null group by 1) g)`
-  const [row] = await runQuery<{ found: string }>(
+  const found = await queryJson<Found>(
     db,
     sql`with retrying as materialized (${retrying}), failed as materialized ${failed}
       select json_build_object('hasJob', ${queueId} is not null,
@@ -59,7 +59,6 @@ export async function listFailures(db: Db, job: string): Promise<JobFailures> {
           'capped', (select count(*) >= ${scan}::integer from failed))
       )::text as found`,
   )
-  const found = JSON.parse(row!.found) as Found
   if (!found.hasJob) throw noJob(job)
   const grouped = states.map((state) => groupsOf(state, found[state].rows ?? []))
   const groups = grouped.flatMap((ofState) => ofState.slice(0, mostGroups))

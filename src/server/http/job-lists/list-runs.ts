@@ -5,7 +5,7 @@ import { runStates } from '../../../base/api/run.ts'
 import { bigintArray } from '../../../postgres/db/array-literal.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../../postgres/db/run.ts'
+import { qualified, queryJson, runQuery } from '../../../postgres/db/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { assertLabel, assertTenant } from '../../../base/names/labels.ts'
@@ -108,7 +108,7 @@ async function findLatest(db: Db, filter: RunFilter, limit: number): Promise<Fou
         ? byState(db, filter, before, limit)
         : byId(db, filter, before)
   const numbered = sources.map((source, n) => sql`select s.id, ${n}::integer as source from ${source} s`)
-  const [row] = await runQuery<{ found: string }>(
+  const { hasJob, lines, stoppedAt } = await queryJson<Found>(
     db,
     sql`with job as materialized (select q.id from ${db.tables.queues} q where q.name = ${job ?? null}::text and q.is_job),
       seen as materialized (${sql.join(numbered, sql` union all `)}),
@@ -122,7 +122,6 @@ async function findLatest(db: Db, filter: RunFilter, limit: number): Promise<Fou
           'cursor', concat((extract(epoch from p.at) * 1000000::numeric)::bigint, '.0', p.id)) order by p.at desc, p.id desc)
       )::text as found from page p`,
   )
-  const { hasJob, lines, stoppedAt } = JSON.parse(row!.found) as Found
   const { page, next } = pageOf(lines ?? [], limit, (line) => line.cursor)
   return {
     hasJob,

@@ -2,7 +2,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { RunCounts } from '../../../base/api/activity.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { queryJson, runQuery } from '../../../postgres/db/run.ts'
 import { countsOf, stepOf, type Steps } from '../../../postgres/db/time-steps.ts'
 import { noJob } from './job-stats.ts'
 
@@ -61,14 +61,13 @@ async function countFirst(
         order by r.ended_at desc limit (select ${exactly}::integer)) r
       limit (select ${exactly}::integer)) r
     group by 2`
-  const [row] = await runQuery<{ found: string }>(
+  return queryJson<Awaited<ReturnType<typeof countFirst>>>(
     db,
     sql`with jobs as materialized (${jobs}), counted as materialized (${sql.join(states.map(ofState), sql` union all `)})
       select json_build_object('hasJob', exists (select from jobs),
         'counted', (select coalesce(json_agg(c), '[]') from counted c),
         'full', array(select c.state from counted c group by c.state having sum(c.read)::bigint >= ${exactly}::integer))::text as found`,
   )
-  return JSON.parse(row!.found) as Awaited<ReturnType<typeof countFirst>>
 }
 
 /**
