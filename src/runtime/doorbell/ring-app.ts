@@ -17,11 +17,16 @@ export async function ringApp(publicUrl: string, secret: string, ports: Ports): 
   throw new MillraceError('SERVER_UNREACHABLE', `${url} answered with status ${status}${advice}`)
 }
 
-/** Wakes the app that has the format of some webhooks (W11). It only logs a failure: the database asks for another try. */
-export async function ringForWebhooks(url: string, rootKey: string | null, ports: Ports): Promise<void> {
+/** Wakes the app that has the code of some jobs, or the format of some webhooks (W11). It only logs a failure: another try follows. */
+export async function ringFor(
+  due: 'Jobs' | 'Webhooks',
+  url: string,
+  rootKey: string | null,
+  ports: Ports,
+): Promise<void> {
   if (rootKey === null)
-    return ports.log.warn({ url }, "Webhooks are due: to wake their app, set MILLRACE_ROOT_KEY to the app's")
+    return ports.log.warn({ url }, `${due} are due: to wake their app, set MILLRACE_ROOT_KEY to the app's`)
   await ringApp(url, rootKey, ports).catch((error: unknown) =>
-    ports.log.warn({ url, err: error }, 'Could not wake an app for its webhooks; retrying later'),
+    ports.log.warn({ url, err: error }, `Could not wake an app for its ${due.toLowerCase()}; retrying later`),
   )
 }

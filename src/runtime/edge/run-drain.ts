@@ -2,7 +2,7 @@ import { earlier } from '../../base/ports/earlier.ts'
 import { createDatabaseClock } from '../../postgres/db/database-clock.ts'
 import { currentScope } from '../../postgres/db/drivers/invocation-scope.ts'
 import { foreignDatabaseNamed } from '../../postgres/db/translate-error.ts'
-import { ringForWebhooks } from '../doorbell/ring-app.ts'
+import { ringFor } from '../doorbell/ring-app.ts'
 import { aroundStatements, type Around } from '../drains/around-statements.ts'
 import { drain, type DrainOptions } from '../drains/drain.ts'
 import { reportOf, type CronReport, type Drained } from '../drains/report.ts'
@@ -80,7 +80,7 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
       scalesAtOnce: queue?.scalesAtOnce === true,
       isTimeStopped: limits.isTimeStopped,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
-      wakeApp: (url) => void calls.push(inLine(() => ringForWebhooks(url, settings.rootKey, ports))),
+      wakeApp: (url) => void calls.push(inLine(() => ringFor('Webhooks', url, settings.rootKey, ports))),
       leftRequests:
         sender.refusal && leaveRequests(setup, sender.refusal, (ring) => void calls.push(inLine(ring))),
       othersBudgetMs: queue === undefined ? limits.waitUntilMs : undefined,

@@ -5,7 +5,7 @@ import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { passingRefused } from '../../postgres/db/set-aside.ts'
 import { earlier } from '../../base/ports/earlier.ts'
-import { ringApp } from '../doorbell/ring-app.ts'
+import { ringFor } from '../doorbell/ring-app.ts'
 import { routeEvents } from '../../work/jobs/route-events.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import type { Ports } from '../../base/ports/ports.ts'
@@ -102,7 +102,7 @@ function wakeInLoop(setup: AppsSetup): Promise<void> {
     const inMs = Math.max((dueInMs ?? Infinity) + graceMs, (last?.at ?? -Infinity) + pauseMs - clock.now())
     if (inMs > 0) return inMs
     rings.set(url, { progress, at: clock.now(), pauseMs: Math.min(2 * pauseMs, pauses.maxMs) })
-    await wake(setup, url)
+    await ringFor('Jobs', url, setup.rootKey, setup.ports)
     return pauses.minMs
   }
   return recurFor({ ...setup, name: 'waking apps', restMs: graceMs }, async () => {
@@ -111,14 +111,6 @@ function wakeInLoop(setup: AppsSetup): Promise<void> {
     const subjects = apps.flatMap(({ queueIds }) => [anyQueue, ...queueIds.map((id) => `q${id}`)])
     return { nextDueInMs: inMs === Infinity ? null : inMs, active: false, subjects }
   })
-}
-
-async function wake({ rootKey, ports }: AppsSetup, url: string): Promise<void> {
-  if (rootKey === null)
-    return ports.log.warn({ url }, "Jobs are due: to wake their app, set MILLRACE_ROOT_KEY to the app's")
-  await ringApp(url, rootKey, ports).catch((error: unknown) =>
-    ports.log.warn({ url, err: error }, 'Could not wake an app for its jobs; retrying later'),
-  )
 }
 
 async function findApps(db: Db): Promise<App[]> {

@@ -3,7 +3,7 @@ import { arrayLiteral } from '../../postgres/db/array-literal.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { ringForWebhooks } from '../doorbell/ring-app.ts'
+import { ringFor } from '../doorbell/ring-app.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { anyWebhook, recurFor, type RecurringTask } from './recurring.ts'
 
@@ -34,7 +34,7 @@ export function wakeForFormats(setup: FormatWakesSetup): Promise<void> {
   return recurFor({ ...setup, name: 'waking apps for webhooks', restMs }, async () => {
     const found = await findWork(setup)
     if (found === null) return { nextDueInMs: null, active: false, subjects: [] }
-    await Promise.all(found.urls.map((url) => ringForWebhooks(url, setup.rootKey, setup.ports)))
+    await Promise.all(found.urls.map((url) => ringFor('Webhooks', url, setup.rootKey, setup.ports)))
     const subjects = [anyWebhook, ...found.streamIds.map((id) => `s${id}`)]
     return { nextDueInMs: found.nextDueInMs, active: false, subjects }
   })
