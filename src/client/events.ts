@@ -72,30 +72,15 @@ export function typeList(types: readonly string[] | undefined): string | undefin
   return types?.join(',')
 }
 
-interface RawPage {
-  events: {
-    offset: number
-    type: string
-    key: string | null
-    tenant: string | null
-    data: unknown
-    headers: Record<string, string> | null
-    publishedAt: string
-    webhookId: string
-  }[]
-  next: number
-  horizon: number | null
-}
-
 /** The page in a response. */
 export function toPage<Events extends object>(answer: Answer): EventPage<Events> {
-  const { next, horizon } = jsonOf<RawPage>(answer)
+  const { next, horizon } = jsonOf<EventPage>(answer)
   return { events: eventsOf(answer), next, horizon }
 }
 
 /** The events of a response. Each also has its data as the original text. */
 export function eventsOf<Events extends object>(answer: Answer): ReadEvent<Events>[] {
-  const events = listWithData<RawPage['events'][number]>(answer, 'events').map((event) => ({
+  const events = listWithData<{ publishedAt: string }>(answer, 'events').map((event) => ({
     ...event,
     publishedAt: new Date(event.publishedAt),
   }))

@@ -155,15 +155,7 @@ export function createStream<Events extends object>(send: Send, name: string): S
     follow: (options = {}) => follow(read, options),
     // every page contains the horizon, and the smallest one is the cheapest
     head: async (options = {}) => (await read({ ...options, limit: 1 })).horizon ?? 0,
-    async exists({ signal } = {}) {
-      try {
-        await send({ path, signal })
-        return true
-      } catch (error) {
-        if (isMillraceError(error) && error.code === 'NOT_FOUND') return false
-        throw error
-      }
-    },
+    exists: async ({ signal } = {}) => isFound(send({ path, signal })),
     async search(options = {}) {
       assertTenantOrAll(options)
       const { before, limit, types, key, search, tenant, signal } = options
@@ -220,12 +212,7 @@ function createConsumer<Events extends object>(
       const { next, horizon, after, missed } = jsonOf<EventPage & ConsumerPlace>(answer)
       return { events: eventsOf<Events>(answer), next, horizon, after, missed }
     },
-    delete: ({ signal } = {}) =>
-      send({ method: 'DELETE', path, signal }).then(
-        () => true,
-        (error: unknown) =>
-          isMillraceError(error) && error.code === 'NOT_FOUND' ? false : Promise.reject(error),
-      ),
+    delete: ({ signal } = {}) => isFound(send({ method: 'DELETE', path, signal })),
     save: (offset, options) => move({ method: 'PUT', path }, { offset, from: options?.from }, options),
     rebuild: (options) =>
       move({ method: 'POST', path: `${path}/rebuild` }, { force: options?.force }, options),
@@ -233,6 +220,14 @@ function createConsumer<Events extends object>(
       jsonOf<{ retried: boolean }>(await send({ method: 'POST', path: `${path}/retry`, signal })).retried,
     seek: (offset, options) => move({ method: 'POST', path: `${path}/seek` }, { offset }, options),
   }
+}
+
+function isFound(request: Promise<unknown>): Promise<boolean> {
+  return request.then(
+    () => true,
+    (error: unknown) =>
+      isMillraceError(error) && error.code === 'NOT_FOUND' ? false : Promise.reject(error),
+  )
 }
 
 /** A page of the streams of a server, by name. */
