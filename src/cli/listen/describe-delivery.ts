@@ -1,4 +1,5 @@
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { verifyWebhook } from '../../webhooks/signing/verify.ts'
 import { indentJson, jsonLine, printable, timeOfDay } from '../printable.ts'
 import type { Style } from '../style.ts'
@@ -20,7 +21,7 @@ export interface Delivery extends Received {
 /** Verifies a request, and reads its event type and id. */
 export async function toDelivery(received: Received, secret: string | null, at: Date): Promise<Delivery> {
   const text = new TextDecoder().decode(received.body)
-  const parsed = parse(text)
+  const parsed = unlessThrown((): unknown => JSON.parse(text))
   return {
     ...received,
     at,
@@ -56,14 +57,6 @@ function typeOf(received: Received, body: unknown): string | null {
 function header({ headers }: Received, name: string): string | null {
   const value = headers[name]
   return typeof value === 'string' ? value : null
-}
-
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
 }
 
 /** A delivery for a person: a line about it, then its body. */

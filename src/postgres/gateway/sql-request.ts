@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http'
 import { parseUrl, percentDecoded } from '../../base/errors/parse-url.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 
 /** A parsed `POST /sql`. */
 export interface SqlRequest {
@@ -101,17 +102,10 @@ async function readJson(request: IncomingMessage): Promise<object> {
       throw new BadSqlRequest(`The request body is over ${MAX_BODY_BYTES} bytes`, 413)
     chunks.push(chunk)
   }
-  const parsed = parseJson(Buffer.concat(chunks).toString('utf8'))
+  const parsed = unlessThrown((): unknown => JSON.parse(Buffer.concat(chunks).toString('utf8')))
+  if (parsed === undefined) throw new BadSqlRequest('The body is not JSON')
   if (typeof parsed !== 'object' || parsed === null) throw new BadSqlRequest('The body is not a JSON object')
   return parsed
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    throw new BadSqlRequest('The body is not JSON')
-  }
 }
 
 function readBatch(queries: unknown, asArrays: boolean): Statement[] {

@@ -1,5 +1,6 @@
 import { decodeBase64 } from '../../webhooks/signing/base64.ts'
 import { smallBodyBytes, readBody } from '../http/body.ts'
+import { unlessThrown } from '../../base/errors/unless-thrown.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { parseJson } from '../../base/json/scan.ts'
 import { RpcError } from './rpc-error.ts'
@@ -24,20 +25,13 @@ const metaPrefix = 'io.modelcontextprotocol/'
 /** Reads the single message of a request. @throws RpcError */
 export async function readMessage(request: Request): Promise<RpcMessage> {
   const { text } = await readBody(request, { maxBytes: smallBodyBytes })
-  const message = parsed(text)
+  const message = unlessThrown(() => parseJson(text, 'body'))
+  if (message === undefined) throw new RpcError('ParseError', {}, 400)
   if (!isObject(message)) throw new RpcError('InvalidRequest', {}, 400)
   const { id = null, method, params = {} } = message
   const isId = id === null || typeof id === 'string' || typeof id === 'number'
   if (!isId || typeof method !== 'string' || !isObject(params)) throw new RpcError('InvalidRequest', {}, 400)
   return { id, method, params, text }
-}
-
-function parsed(text: string): unknown {
-  try {
-    return parseJson(text, 'body')
-  } catch {
-    throw new RpcError('ParseError', {}, 400)
-  }
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { WebhookInput } from '../../../base/api/webhook.ts'
 import { createDatabaseClock } from '../../../postgres/db/database-clock.ts'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
+import { unlessThrown } from '../../../base/errors/unless-thrown.ts'
 import { notifyHost } from '../../http/context.ts'
 import { canonicalJson } from '../../../base/json/canonical-json.ts'
 import { isObject } from '../../../base/json/is-object.ts'
@@ -99,7 +100,7 @@ function tooMany(): RpcError {
 async function readWanted(call: Call): Promise<Wanted> {
   const events = await wantedEvents(call)
   const { url, auth, secret, mode = 'webhook' } = deliveryOf(call)
-  if (typeof secret !== 'string' || !isSecret(secret))
+  if (typeof secret !== 'string' || unlessThrown(() => parseSigningSecret(secret).version) !== 'v1')
     throw new RpcError('InvalidParams', {
       detail: 'delivery.secret must be whsec_ and 24 to 64 bytes in base64',
     })
@@ -119,14 +120,6 @@ function deliveryOf({ params, options }: Call): Target & { secret: unknown; mode
     throw isMillraceError(error) && error.status < 500
       ? new RpcError('InvalidParams', { detail: error.message })
       : error
-  }
-}
-
-function isSecret(secret: string): boolean {
-  try {
-    return parseSigningSecret(secret).version === 'v1'
-  } catch {
-    return false
   }
 }
 
