@@ -90,10 +90,9 @@ export function forDevelopment(io: Io): Io {
 export function forDeploy(io: Io): Io {
   const real = withoutFromFiles({ ...io, unreadable: {} }, settingsOfDatabase)
   if (settingsIn(real).databaseUrl !== null) return real
-  throw new MillraceError(
-    'INVALID_SETTING',
-    'DATABASE_URL is not set: --deploy needs the address of the deployed database in the environment, and takes none from a file',
-    { details: { setting: 'DATABASE_URL' } },
+  return refuseSetting(
+    'DATABASE_URL',
+    'is not set: --deploy needs the address of the deployed database in the environment, and takes none from a file',
   )
 }
 

@@ -44,36 +44,24 @@ export async function serverVersion(db: Db, description: string): Promise<Findin
 /** Whether the tables match this version. */
 export async function migrations(db: Db): Promise<Finding[]> {
   const topic = 'migrations'
+  const fail = (text: string): Finding[] => [{ level: 'fail', topic, text }]
   const files = await readMigrationFiles()
   const { already, missing, changed, newer, unknown, lacking, format } = await checkMigrations(db, files)
-  if (format === 1) return [{ level: 'fail', topic, text: format1Text(db.schema) }]
+  if (format === 1) return fail(format1Text(db.schema))
   const where = `in schema ${db.schema}`
-  if (changed.length > 0) {
-    const text = `${changed.join(', ')} ${where}: the files have changed since they were applied`
-    return [{ level: 'fail', topic, text }]
-  }
-  if (unknown.length > 0) {
-    return [
-      {
-        level: 'fail',
-        topic,
-        text: `${unknown.join(', ')} ${where}: from a newer version of Millrace, which is not compatible with this one`,
-      },
-    ]
-  }
-  if (lacking.length > 0) return [{ level: 'fail', topic, text: lackingText(lacking, db.schema) }]
+  if (changed.length > 0)
+    return fail(`${changed.join(', ')} ${where}: the files have changed since they were applied`)
+  if (unknown.length > 0)
+    return fail(
+      `${unknown.join(', ')} ${where}: from a newer version of Millrace, which is not compatible with this one`,
+    )
+  if (lacking.length > 0) return fail(lackingText(lacking, db.schema))
   const lost = already.length === 0 ? await findLostSchema(db) : null
-  if (lost !== null) return [{ level: 'fail', topic, text: lost }]
-  if (missing.length > 0) {
-    return [
-      { level: 'fail', topic, text: `${migrationsText(missing)} missing ${where}: run \`millrace migrate\`` },
-    ]
-  }
+  if (lost !== null) return fail(lost)
+  if (missing.length > 0) return fail(`${migrationsText(missing)} missing ${where}: run \`millrace migrate\``)
   const altered = newer.length > 0 ? [] : await changedRoutines(db, files)
-  if (altered.length > 0) {
-    const text = `${altered.join(', ')} ${where}: changed since the migrations created it`
-    return [{ level: 'fail', topic, text }]
-  }
+  if (altered.length > 0)
+    return fail(`${altered.join(', ')} ${where}: changed since the migrations created it`)
   const beside =
     newer.length === 0
       ? ''

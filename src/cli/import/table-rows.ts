@@ -38,16 +38,9 @@ const inactive =
 export function readTableRow(row: TableRow, flags: ImportFlags): ForeignEndpoint {
   const { id, tenant } = row.values
   // no spreads, which would take as long as all the rest
-  const endpoint: ForeignEndpoint = {
-    origin: typeof id === 'string' ? id : '',
-    tenant: typeof tenant === 'string' ? tenant : null,
-    hasUniqueId: true,
-    isOwn: true,
-    input: null,
-    problem: null,
-    warnings: [],
-    names: {},
-  }
+  const endpoint = unreadable('')
+  if (typeof id === 'string') endpoint.origin = id
+  if (typeof tenant === 'string') endpoint.tenant = tenant
   try {
     const input = inputOf(row, flags)
     endpoint.problem = tenantProblem({}, endpoint.tenant, flags.allowNoTenant ?? false) || null

@@ -1,9 +1,9 @@
 import pino from 'pino'
 import { withoutValues } from '../../base/errors/query-values.ts'
 import { assertLoaded } from '../../admin/settings/loader-mistakes.ts'
-import { unquoted } from '../../postgres/db/address/read-address.ts'
+import { refuseSetting, unquoted } from '../../postgres/db/address/read-address.ts'
 import { describeError, loggable } from '../../base/errors/describe-error.ts'
-import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { ofCreateJsonLog } from '../../base/errors/known-options.ts'
 import { assertArguments } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
@@ -29,10 +29,7 @@ export function createJsonLog(options: JsonLogOptions = {}): Log {
     unquoted((options.level ?? process.env.MILLRACE_LOG_LEVEL ?? '').trim()).toLowerCase() || 'info'
   if (!levels.includes(level)) {
     assertLoaded('MILLRACE_LOG_LEVEL', level)
-    const details = { setting: 'MILLRACE_LOG_LEVEL' }
-    throw new MillraceError('INVALID_SETTING', `MILLRACE_LOG_LEVEL must be one of: ${levels.join(', ')}`, {
-      details,
-    })
+    refuseSetting('MILLRACE_LOG_LEVEL', `must be one of: ${levels.join(', ')}`)
   }
   const how = { level, base: { service: 'millrace' }, serializers: { err: serializeError } }
   return options.to === undefined ? pino(how) : pino(how, options.to)
