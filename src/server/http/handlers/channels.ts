@@ -13,16 +13,12 @@ const readyMs = 5_000
 
 export function channelHandlers(options: AppOptions): Handlers<typeof channelRoutes> {
   return {
-    'POST /v1/channels/:channel': notify(options),
+    async 'POST /v1/channels/:channel'(c) {
+      const { payload } = parseBody(notificationBody, await readJsonObject(c.req.raw))
+      await channelsOf(options).notify(c.req.param('channel'), payload)
+      return c.body(null, 204)
+    },
     'GET /v1/channels/:channel': listen(options),
-  }
-}
-
-function notify(options: AppOptions): Handler<'POST /v1/channels/:channel'> {
-  return async (c) => {
-    const { payload } = parseBody(notificationBody, await readJsonObject(c.req.raw))
-    await channelsOf(options).notify(c.req.param('channel'), payload)
-    return c.body(null, 204)
   }
 }
 
