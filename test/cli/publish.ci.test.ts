@@ -145,6 +145,14 @@ describe('millrace publish --ndjson', () => {
     expect(alone.err).toBe('millrace: line 2: type must not be empty (INVALID_INPUT)\n')
   })
 
+  it('names the line of an event that breaks its schema', async () => {
+    const file = '[{"type":"b","schema":{"type":"string"}}]'
+    expect((await run(['types', 'apply', 'typed', '-'], { stdin: file, env: envOf(server) })).code).toBe(0)
+    const text = ['{"type":"b","data":"x"}', '', '{"type":"b","data":1}'].join('\n')
+    const { err } = await publish(['typed', '--ndjson', '-'], { stdin: text })
+    expect(err).toBe('millrace: line 3: "b": the data must be of type string (EVENT_INVALID)\n')
+  })
+
   it('publishes what is missing when the same file is run again with the same idempotency key', async () => {
     const args = ['resumed', '--ndjson', '-', '--idempotency-key', 'import']
     const broken = [...lines(1, 600), '{'].join('\n')

@@ -68,8 +68,9 @@ function fromTail(members: Map<string, string>, dataText: unknown): string {
 
 /** An error from the server, with the line in the file instead of the position in the batch. */
 export function withLine(error: MillraceError, batch: Batch): MillraceError {
-  const field = String(error.details.field ?? '')
-  const place = /^\[(\d+)\]\.?/.exec(field)
+  const isMismatch = error.code === 'EVENT_INVALID'
+  const field = isMismatch ? `event ${error.details.index},` : String(error.details.field ?? '')
+  const place = (isMismatch ? /event (\d+),/ : /^\[(\d+)\]\.?/).exec(field)
   const line = place === null ? batch.lines.length === 1 && batch.lines[0] : batch.lines[Number(place[1])]
   if (!line || field === '') return error
   const words = place === null ? error.message : error.message.replace(place[0], '').trim()
