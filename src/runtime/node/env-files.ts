@@ -36,6 +36,7 @@ interface EnvFile {
   name: string
   values: Record<string, string>
   unreadable: Variables
+  text: string
 }
 
 /**
@@ -53,7 +54,7 @@ export function withEnvFiles(real: Variables, folder: string, warn: (line: strin
   const isOverridden = inFiles !== undefined && (databaseIn(real) ?? inFiles) !== inFiles
   const unreadable: Variables = Object.assign({}, ...files.map((file) => file.unreadable).toReversed())
   const found: FoundSettings = { env: { ...real }, sources: {}, unreadable }
-  for (const { name: file, values } of files) {
+  for (const { name: file, values, text } of files) {
     // otherwise, `migrate` could use the direct address of another database
     const chosen = databaseIn(found.env)
     const isForOther = chosen !== undefined && chosen !== databaseIn(values)
@@ -62,6 +63,11 @@ export function withEnvFiles(real: Variables, folder: string, warn: (line: strin
       if (!ownName.test(name) || found.env[name] !== undefined || leftOut.includes(name)) continue
       found.env[name] = file === '.dev.vars' ? value : expand(value, all, real, [name])
       found.sources[name] = file
+      const isReplaced = ![value, value.replaceAll('\\$', '$')].includes(found.env[name])
+      if (isReplaced && text.includes(`${name}='${value}'`))
+        warn(
+          `${file}: a variable in ${name} is replaced despite the single quotes, as in Next.js. A shell and \`node --env-file\` keep it, so they get another value`,
+        )
     }
   }
   return found
@@ -108,7 +114,7 @@ function readEnvFile(folder: string, name: string, warn: (line: string) => void)
     if (value.includes('://') && rest.includes('@')) values[setting] = `${value}#@`
     else warn(`${name}: ${setting} ends at its #, which starts a comment outside of quotes`)
   }
-  return { name, values, unreadable }
+  return { name, values, unreadable, text }
 }
 
 /** The settings that begin a line, also in the syntax of a shell, but didn't get a value. */

@@ -82,6 +82,14 @@ describe('.env files', () => {
     expect(said).toEqual(['.env: MILLRACE_KEY ends at its #, which starts a comment outside of quotes'])
   })
 
+  it('warn if they replace a variable inside single quotes, which other loaders keep', () => {
+    const { env, said } = inFolder({
+      '.env': `TEAM=acme\nMILLRACE_KEY='a$TEAM'\nMILLRACE_A="a$TEAM"\nMILLRACE_B='a$UNSET\\$'`,
+    })
+    expect([env.MILLRACE_KEY, env.MILLRACE_A, env.MILLRACE_B]).toEqual(['aacme', 'aacme', 'a$UNSET$'])
+    expect(said).toEqual([expect.stringMatching(/^.env: a variable in MILLRACE_KEY is replaced despite/)])
+  })
+
   it("mind no # in another variable's value", () => {
     const { env, said } = inFolder({
       '.env': 'MILLRACE_SLEEP=1\nPW="a1#b"\nMILLRACE_URL=https://a.test\nHELP=https://a.test#ask@a.test',
