@@ -6,6 +6,7 @@ import { stringifyYAML } from 'confbox/yaml'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import type { EventType } from '../../src/base/api/event-type.ts'
+import { typescriptOf } from '../../src/cli/types/typescript-of.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { hasRedocly, redocly } from '../server/http/support/redocly.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
@@ -169,6 +170,66 @@ it('keeps two schemas of one name apart', async () => {
   ])
 })
 
+const pets = {
+  Pet: { type: 'object', required: ['petType'], properties: { petType: { type: 'string' } } },
+  Cat: { allOf: [ref('Pet'), { properties: { lives: { type: 'integer' } } }] },
+  Dog: { allOf: [ref('Pet'), { required: ['bark'] }] },
+}
+const byPetType = (mapping?: object) => ({ discriminator: { propertyName: 'petType', mapping } })
+const catOrDog = [ref('Cat'), ref('Dog')]
+const petsWithParent = { ...pets, Pet: { ...pets.Pet, ...byPetType() } }
+const having = (petType: unknown, base: object) => ({ ...base, properties: { petType: { const: petType } } })
+
+it.each<[string, object, object, unknown, unknown]>([
+  ['names', { oneOf: catOrDog, ...byPetType() }, pets, 'Cat', 'Dog'],
+  ['`anyOf`', { anyOf: catOrDog, discriminator: 'petType' }, pets, 'Cat', 'Dog'],
+  ['a mapping', { oneOf: catOrDog, ...byPetType({ c: ref('Cat').$ref, d: 'Dog' }) }, pets, 'c', 'd'],
+  ['half a mapping', { oneOf: catOrDog, ...byPetType({ c: 'Cat', kitten: 'Cat' }) }, pets, 'kitten', 'Dog'],
+  ['a parent', { oneOf: catOrDog }, petsWithParent, 'Cat', 'Dog'],
+  [
+    'constants',
+    { oneOf: [ref('Cat'), having(2, pets.Dog)], ...byPetType({ 1: 'Cat' }) },
+    { Pet: { type: 'object' }, Cat: having(1, pets.Cat) },
+    1,
+    2,
+  ],
+])('lets a discriminator with %s choose the alternative', async (_, body, schemas, cat, dog) => {
+  const applied = await apply(openApi(body, schemas))
+  expect(JSON.stringify(applied.types[0]!.schema)).not.toMatch(/discriminator|mapping|components/)
+  const good = [cat, dog].map((petType) => ({ petType, lives: 9, bark: 'loud' }))
+  expect(await verdicts(applied, 'hook', [...good, null])).toEqual([true, true, false])
+  for (const [data, error] of [
+    [{ petType: 'Fish', lives: 'nine' }, '/petType must be one of'],
+    [{ bark: 'loud' }, '/petType is missing'],
+    [{ petType: cat, lives: 'nine', bark: 'loud' }, '/lives must be of type integer'],
+    [{ petType: dog }, '/bark is missing'],
+  ] as const)
+    await expect(client.stream(applied.stream).publish({ type: 'hook', data })).rejects.toThrow(error)
+})
+
+it('follows a discriminator in depth, beside null, and in the generated types', async () => {
+  const Cat = { ...pets.Cat, properties: { friend: ref('Any') } }
+  const Any = { oneOf: [...catOrDog, { type: 'null' }], ...byPetType() }
+  const applied = await apply(openApi({ items: ref('Any') }, { ...petsWithParent, Cat, Any }))
+  const nested = (depth: number, last: unknown): unknown =>
+    depth === 0 ? last : { petType: 'Cat', friend: nested(depth - 1, last) }
+  const values = [[nested(25, null)], [nested(25, { petType: 'Dog' })]]
+  expect(await verdicts(applied, 'hook', values)).toEqual([true, false])
+  expect(typescriptOf('s', applied.types)).toMatch(/petType: "Cat"\s+} & HookCat \| .*\| null/s)
+  expect((await apply(openApi(ref('Cat'), petsWithParent))).code).toBe(0)
+})
+
+it('names the types of envelopes after their discriminator', async () => {
+  const envelope = (data: object) => ({ properties: { type: { type: 'string' }, data } })
+  const discriminator = { propertyName: 'type', mapping: { 'order.created': 'A' } }
+  const schemas = { A: envelope(order), B: envelope({ type: 'number' }) }
+  const { types, err } = await apply(openApi({ oneOf: [ref('A'), ref('B')], discriminator }, schemas))
+  expect(Object.fromEntries(types.map(({ type, schema }) => [type, schema])), err).toEqual({
+    'order.created': order,
+    B: { type: 'number' },
+  })
+})
+
 it("applies Millrace's own document again, and changes nothing", async () => {
   const node = z.object({
     id: z.uuid(),
@@ -188,6 +249,7 @@ it("applies Millrace's own document again, and changes nothing", async () => {
       schema: { $id: 'urn:old', $ref: '#a', nullable: true, $defs: { a: { $anchor: 'a', type: 'string' } } },
     },
     self: { schema: { items: { $ref: '#' }, not: { const: { $ref: '#/a' } }, examples: [[]] } },
+    union: { schema: { oneOf: [order, { type: 'object' }], ...byPetType({ c: '#/oneOf/0' }) } },
   }
   for (const [type, fields] of Object.entries(given)) await client.eventTypes.set('own.first', type, fields)
   await client.eventTypes.set('own.second', 'other')
@@ -201,10 +263,12 @@ it("applies Millrace's own document again, and changes nothing", async () => {
     const { code, types, err } = await apply(document, [], 'own.first')
     expect([code, types], err).toEqual([0, before])
   }
-  expect((await apply(both)).err).toContain('several other streams: own.first, own.second')
+  expect((await apply(both)).err).toMatch(
+    /several streams \(own.first, own.second\), but none of \S+: name one of them, .* key that can only read/,
+  )
   const copy = await apply(await documentFor('own.f'))
   expect(copy.types.map(({ type }) => type)).toEqual(Object.keys(given))
-  for (const at of [0, 1, 3, 5]) expect(copy.types[at]!.schema).toEqual(before[at]!.schema)
+  for (const at of [0, 1, 3, 5, 6]) expect(copy.types[at]!.schema).toEqual(before[at]!.schema)
 })
 
 it('replaces what a document describes, and keeps the rest', async () => {
@@ -275,6 +339,16 @@ it.each<[string, unknown]>([
   ],
   ['#/components/schemas/Gone points to nothing', openApi(ref('Gone'))],
   ['hook: schema', openApi(ref('A'), { A: ref('B'), B: ref('A') })],
+  ['the discriminator petType has no alternatives', openApi(ref('Pet'), petsWithParent)],
+  ['the discriminator petType has no alternatives', openApi({ items: ref('Pet') }, petsWithParent)],
+  ['has no value for an alternative without', openApi({ oneOf: [order], ...byPetType() })],
+  ['maps p to Pet, which is not in', openApi({ oneOf: catOrDog, ...byPetType({ p: 'Pet' }) }, pets)],
+  ['several alternatives for Dog', openApi({ oneOf: catOrDog, ...byPetType({ Dog: 'Cat' }) }, pets)],
+  ['its own alternative Cat', openApi(ref('Pet'), { ...pets, Pet: { oneOf: catOrDog, ...byPetType() } })],
+  [
+    'has a `defaultMapping`',
+    openApi({ oneOf: catOrDog, discriminator: { propertyName: 'petType', defaultMapping: 'Cat' } }, pets),
+  ],
   ['has no event types', { openapi: '3.1.0', paths: {} }],
   ['a: deprecated', 'openapi: 3.1.0\nwebhooks: { a: { post: { deprecated: yes } } }'],
   ['is Swagger 2', { swagger: '2.0' }],

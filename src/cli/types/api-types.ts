@@ -1,8 +1,9 @@
 // The event types in OpenAPI and AsyncAPI documents.
-import type { EventTypeFields } from '../../base/api/event-type.ts'
+import type { EventTypeFields, JsonSchema } from '../../base/api/event-type.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { firstNames } from '../../base/errors/text.ts'
-import { chainOf, ownSchema, partOf, resolved, type Part } from './references.ts'
+import { unionOf, withoutDiscriminators } from './discriminators.ts'
+import { chainOf, fieldOf, ownSchema, partOf, partsOf, resolved, valuesOf, type Part } from './references.ts'
 
 /** What `--body` says about the bodies of a document. */
 export type BodyKind = 'data' | 'envelope'
@@ -17,6 +18,8 @@ export interface ForeignType extends Partial<EventTypeFields> {
 /** A webhook of OpenAPI, or a message of AsyncAPI. Its schema and examples are those of the whole body. */
 interface Message {
   name: string
+  /** Only in Millrace's own document. */
+  stream?: string | undefined
   description: unknown
   deprecated: unknown
   schema: unknown
@@ -39,11 +42,14 @@ function webhooksOf(document: Part, stream: string): Message[] {
   const all = items.map(([name, item]) => webhookOf(document, name, resolved(document, item)))
   const streams = [...new Set(all.flatMap((one) => one.stream ?? []))]
   if (streams.length > 1 && !streams.includes(stream))
-    throw invalidInput('the document', `has the types of several other streams: ${firstNames(streams, 10)}`)
+    throw invalidInput(
+      'the document',
+      `has the types of several streams (${firstNames(streams, 10)}), but none of ${stream}: name one of them, or, to copy a stream's types, fetch the document with a key that can only read that stream`,
+    )
   return all.filter((one) => streams.length < 2 || (one.stream ?? stream) === stream)
 }
 
-function webhookOf(document: Part, name: string, item: Part): Message & { stream: string | undefined } {
+function webhookOf(document: Part, name: string, item: Part): Message {
   const operation = item.post ?? item.put ?? item.patch
   const { summary, description, deprecated, tags, requestBody } = partOf(operation)
   const body = resolved(document, requestBody)
@@ -94,7 +100,7 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
   const shared = partsOf(document, message.schema)
   const choices = shared.flatMap(({ oneOf, anyOf }) => oneOf ?? anyOf ?? [])
   const isSplit = choices.some((one) => fieldOf(partsOf(document, one), 'data').length > 0)
-  const bodies = isSplit ? choices.map((one) => [...partsOf(document, one), ...shared]) : [shared]
+  const bodies = isSplit ? alternativesOf(document, shared) : [shared]
   const fields = new Set(bodies.flat().flatMap(({ properties }) => Object.keys(partOf(properties))))
   const isStandard = fields.has('type') && [...fields].every((name) => envelopeFields.has(name))
   if (kind === undefined && fields.has('data') && !isStandard)
@@ -112,16 +118,21 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
     [...message.examples, ...parts.flatMap(({ example, examples }) => examples ?? [example])].filter(
       (one) => one !== undefined,
     )
+  // Millrace's own document shows stored schemas, in which a discriminator has no effect
+  const schemaOf = (given: unknown): JsonSchema =>
+    ownSchema(document, given, (one, isRoot) =>
+      message.stream === undefined ? withoutDiscriminators(document, one, isRoot) : one,
+    )
   if (body === 'data' || message.schema === undefined) {
-    const [schema, [example = null]] = [ownSchema(document, message.schema), examplesOf(shared)]
+    const [schema, [example = null]] = [schemaOf(message.schema), examplesOf(shared)]
     return [{ ...common, type: message.name, schema, example }]
   }
   return bodies.flatMap((parts) => {
     const data = fieldOf(parts, 'data')
     if (data.length === 0)
       throw invalidInput(`the body of ${message.name}`, 'is no envelope: it has no `data`')
-    const schema = ownSchema(document, data.length === 1 ? data[0] : { allOf: data })
-    const names = namesOf(document, parts) ?? [message.name]
+    const schema = schemaOf(data.length === 1 ? data[0] : { allOf: data })
+    const names = (valuesOf(document, parts, 'type') as string[] | undefined) ?? [message.name]
     return (names.includes(message.name) && !isSplit ? [message.name] : names).map((type) => {
       const whole = examplesOf(parts).find((one) => (partOf(one).type ?? type) === type)
       return { ...common, type, schema, example: partOf(whole).data ?? null }
@@ -129,23 +140,16 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
   })
 }
 
-/** The schemas that all apply to one value. */
-function partsOf(document: Part, schema: unknown): Part[] {
-  const parts = new Set(chainOf(document, schema))
-  for (const { allOf = [] } of parts)
-    for (const part of [allOf].flat().flatMap((one) => chainOf(document, one))) parts.add(part)
-  return [...parts]
-}
-
-function fieldOf(parts: Part[], name: string): unknown[] {
-  return parts.flatMap(({ properties }) => partOf(properties)[name] ?? [])
-}
-
-/** The values that an envelope allows for its `type`; undefined: any. A shared envelope may list more than the webhook's own part. */
-function namesOf(document: Part, parts: Part[]): string[] | undefined {
-  return fieldOf(parts, 'type')
-    .flatMap((one) => partsOf(document, one))
-    .map((one) => ('const' in one ? [one.const] : one.enum))
-    .filter((values) => Array.isArray(values))
-    .toSorted((a, b) => a.length - b.length)[0]
+/** The bodies that the alternatives stand for. A discriminator narrows its property in each of them. */
+function alternativesOf(document: Part, shared: Part[]): Part[][] {
+  return shared.flatMap((part) => {
+    const union = unionOf(document, part)
+    if (union === undefined)
+      return [part.oneOf ?? part.anyOf ?? []].flat().map((one) => [...partsOf(document, one), ...shared])
+    return union.choices.map(({ schema, values }) => [
+      { properties: { [union.property]: { enum: values } } },
+      ...partsOf(document, schema),
+      ...shared,
+    ])
+  })
 }

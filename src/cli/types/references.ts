@@ -44,8 +44,37 @@ export function resolved(document: unknown, value: unknown): Part {
   return Object.assign({}, ...chainOf(document, value).toReversed()) as Part
 }
 
-/** A schema of a document that works on its own, in draft 2020-12. What it refers to is copied into its `$defs`. */
-export function ownSchema(document: unknown, given: unknown): JsonSchema {
+/** The schemas that all apply to one value. */
+export function partsOf(document: unknown, schema: unknown): Part[] {
+  const parts = new Set(chainOf(document, schema))
+  for (const { allOf = [] } of parts)
+    for (const part of [allOf].flat().flatMap((one) => chainOf(document, one))) parts.add(part)
+  return [...parts]
+}
+
+export function fieldOf(parts: Part[], name: string): unknown[] {
+  return parts.flatMap(({ properties }) => partOf(properties)[name] ?? [])
+}
+
+/** The values that schemas allow for a field; undefined: any. A shared part may list more than a schema's own. */
+export function valuesOf(document: unknown, parts: Part[], name: string): unknown[] | undefined {
+  return fieldOf(parts, name)
+    .flatMap((one) => partsOf(document, one))
+    .map((one) => ('const' in one ? [one.const] : one.enum))
+    .filter((values) => Array.isArray(values))
+    .toSorted((a, b) => a.length - b.length)[0]
+}
+
+/**
+ * A schema of a document that works on its own, in draft 2020-12. What it refers to is copied into its `$defs`.
+ *
+ * @param prepare changes the schema, and each one that it refers to, while references still point into the document
+ */
+export function ownSchema(
+  document: unknown,
+  given: unknown,
+  prepare = (schema: Part, _isRoot: boolean): Part => schema,
+): JsonSchema {
   const chain = chainOf(document, given)
   const root = chain.find((one) => Object.keys(one).join() !== '$ref') ?? partOf(given)
   const taken = new Set(Object.keys(partOf(root.$defs)))
@@ -63,11 +92,11 @@ export function ownSchema(document: unknown, given: unknown): JsonSchema {
     mapSchema(schema as Part, (one) =>
       modern(typeof one.$ref === 'string' && !isAnchor(one.$ref) ? { ...one, $ref: moved(one.$ref) } : one),
     )
-  const own = copy(root)
+  const own = copy(prepare(root, true))
   const $defs = new Map(Object.entries(partOf(own.$defs)))
   // the loop adds to this map
   for (const [target, name] of names)
-    $defs.set(name, copy(isObject(target) ? { ...target, $id: undefined } : target))
+    $defs.set(name, copy(isObject(target) ? { ...prepare(target, false), $id: undefined } : target))
   return names.size === 0 ? own : { ...own, $defs: Object.fromEntries($defs) }
 }
 

@@ -1,0 +1,135 @@
+// Spells OpenAPI's `discriminator` in plain JSON Schema, where the keyword means nothing.
+import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { mapSchema } from '../../base/json/map-schema.ts'
+import { chainOf, partOf, partsOf, valuesOf, type Part } from './references.ts'
+
+/** A `oneOf` or `anyOf` in which the value of one property chooses the alternative. */
+interface Union {
+  keyword: string
+  property: string
+  /** An alternative that only allows null has no values. */
+  choices: { schema: unknown; values: unknown[] }[]
+}
+
+/**
+ * Copies a schema of a document, without following its references.
+ *
+ * @param isRoot whether it describes an event's data itself, and isn't just referred to
+ * @throws INVALID_INPUT
+ */
+export function withoutDiscriminators(document: Part, given: Part, isRoot: boolean): Part {
+  // A parent doesn't list its children, so it only has a plain meaning as a part of one of them
+  const parents = new Map<unknown, Part>()
+  const inherit = (members: unknown): void => [members].flat().forEach((one) => parents.delete(one))
+  const own = mapSchema(given, (one) => {
+    const { discriminator: _, ...plain } = one
+    if ('properties' in one || [one.allOf].flat().length > 1) inherit(one.allOf)
+    const union = unionOf(document, one)
+    if (union !== undefined) {
+      inherit(one[union.keyword])
+      return spelled(plain, union)
+    }
+    const parent = chainOf(document, one).find((part) => 'discriminator' in part && !keywordOf(part))
+    if (parent !== undefined) parents.set(plain, parent)
+    return plain
+  })
+  if (Object.values(partOf(partOf(document.components).schemas)).includes(given)) inherit(own.allOf)
+  if (!isRoot && 'discriminator' in given) inherit(own)
+  for (const parent of parents.values())
+    throw refusal(parent, 'has no alternatives: where the schema is used, list its children in a `oneOf`')
+  return own
+}
+
+/** The discriminator is beside the alternatives, or in a parent that they share. @throws INVALID_INPUT */
+export function unionOf(document: Part, schema: Part): Union | undefined {
+  const keyword = keywordOf(schema)
+  if (keyword === undefined) return undefined
+  const listed = schema[keyword] as unknown[]
+  const objects = listed.filter((one) => partOf(one).type !== 'null')
+  const owner = 'discriminator' in schema ? schema : sharedParent(document, objects)
+  if (owner === undefined) return undefined
+  const { propertyName: property, mapping, defaultMapping } = discriminatorOf(owner)
+  if (typeof property !== 'string') throw invalidInput('a discriminator', 'needs a `propertyName`')
+  if (defaultMapping !== undefined)
+    throw refusal(owner, 'has a `defaultMapping`, which is not supported: list each value in `mapping`')
+  if (Array.isArray(schema.oneOf) && Array.isArray(schema.anyOf))
+    throw refusal(owner, 'is beside both `oneOf` and `anyOf`: keep one of them')
+  const mapped = Object.entries(partOf(mapping)).map(([value, to]) => {
+    const $ref = /[#/]/.test(String(to)) ? to : `#/components/schemas/${to}`
+    const target = chainOf(document, { $ref }).at(-1)
+    const choice = objects.find((one) => chainOf(document, one).at(-1) === target)
+    if (choice === undefined && owner === schema)
+      throw refusal(owner, `maps ${value} to ${to}, which is not in its \`${keyword}\`: add it there`)
+    return { value, choice }
+  })
+  const choices = listed.map((one) => {
+    const keys = mapped.filter(({ choice }) => choice === one).map(({ value }) => value)
+    return { schema: one, values: objects.includes(one) ? valuesFor(document, owner, one, keys) : [] }
+  })
+  const taken = new Set<unknown>()
+  for (const value of choices.flatMap(({ values }) => values))
+    if (taken.has(value) || !taken.add(value))
+      throw refusal(owner, `has several alternatives for ${value}: give each its own values in \`mapping\``)
+  return { keyword, property, choices }
+}
+
+/** The keys of `mapping` choose an alternative. Without any, its name does, unless it only allows other values. */
+function valuesFor(document: Part, owner: Part, choice: unknown, keys: string[]): unknown[] {
+  const [{ $ref }, parts] = [partOf(choice), partsOf(document, choice)]
+  const { propertyName } = discriminatorOf(owner)
+  const name = typeof $ref === 'string' ? $ref.split('/').at(-1) : undefined
+  const inner = parts.flatMap(({ oneOf, anyOf }) => oneOf ?? anyOf ?? [])
+  if (name !== undefined && inner.some((one) => partOf(one).$ref === $ref))
+    throw refusal(owner, `is part of its own alternative ${name}: move the shared fields to another schema`)
+  const allowed = valuesOf(document, parts, String(propertyName))
+  // keys are texts, also for numbers and booleans
+  if (keys.length > 0) return keys.map((key) => allowed?.find((one) => String(one) === key) ?? key)
+  if (allowed !== undefined) return allowed.includes(name) ? [name] : allowed
+  const isNested = parts.some((one) => keywordOf(one) && discriminatorOf(one).propertyName === propertyName)
+  if (name !== undefined && !isNested) return [name]
+  throw refusal(
+    owner,
+    `has no value for ${name ?? 'an alternative without `$ref`'}: give its ${propertyName} a \`const\` or an \`enum\``,
+  )
+}
+
+function spelled(schema: Part, { keyword, property, choices }: Union): Part {
+  const having = (values: unknown[]): Part => ({
+    type: 'object',
+    required: [property],
+    properties: { [property]: { enum: values } },
+  })
+  const allowsNull = choices.some(({ values }) => values.length === 0)
+  const known = {
+    ...having(choices.flatMap(({ values }) => values)),
+    ...(allowsNull && { type: ['object', 'null'] }),
+  }
+  return {
+    ...schema,
+    allOf: [schema.allOf ?? [], known].flat(),
+    // With `if`, the other alternatives fail without naming a field, so the error is that of the chosen one
+    [keyword]: choices.map(({ schema: one, values }) =>
+      values.length === 0 ? one : { allOf: [{ if: having(values), else: false }, having(values), one] },
+    ),
+  }
+}
+
+function sharedParent(document: Part, choices: unknown[]): Part | undefined {
+  const [first = [], ...others] = choices.map((one) => partsOf(document, one))
+  const isParent = (part: Part): boolean => 'discriminator' in part && !keywordOf(part)
+  const inherited = first.filter((part) => !chainOf(document, choices[0]).includes(part))
+  return inherited.find((part) => isParent(part) && others.every((parts) => parts.includes(part)))
+}
+
+function keywordOf(schema: Part): string | undefined {
+  return ['oneOf', 'anyOf'].find((name) => Array.isArray(schema[name]))
+}
+
+/** AsyncAPI only gives the name of the property. */
+function discriminatorOf({ discriminator }: Part): Part {
+  return typeof discriminator === 'string' ? { propertyName: discriminator } : partOf(discriminator)
+}
+
+function refusal(owner: Part, problem: string): Error {
+  return invalidInput(`the discriminator ${discriminatorOf(owner).propertyName}`, problem)
+}
