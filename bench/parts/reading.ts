@@ -1,4 +1,4 @@
-// P157: what reading costs, over HTTP and with the command line.
+// P143: what reading costs, over HTTP and with the command line.
 //
 // The figure is the CPU time of `millrace serve`, of Postgres and of the reader. There are 1,000 customers with 20 events each, and the
 // first one has 30,000 more. No forwarder runs, so the overview has to find out by itself that nobody is behind. The quiet endpoint's

@@ -1,4 +1,4 @@
-// P157: what `publish_event` costs Postgres, beside a plain INSERT.
+// P143: what `publish_event` costs Postgres, beside a plain INSERT.
 //
 // The INSERT goes into a table with the columns and indexes of the events, so it also parses, compresses and indexes. One session
 // sends the statements, and the figure is the CPU time of that session and of the server's own processes. Large data is an order with
