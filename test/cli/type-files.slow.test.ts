@@ -187,6 +187,13 @@ it.each<[string, object, object, unknown, unknown]>([
   ['half a mapping', { oneOf: catOrDog, ...byPetType({ c: 'Cat', kitten: 'Cat' }) }, pets, 'kitten', 'Dog'],
   ['a parent', { oneOf: catOrDog }, petsWithParent, 'Cat', 'Dog'],
   [
+    'keywords beside `$ref`',
+    { oneOf: catOrDog, ...byPetType({ c: 'Cat', d: 'Dog' }) },
+    { ...pets, Cat: { ...ref('Pet'), ...pets.Cat.allOf[1] }, Dog: { ...ref('Pet'), required: ['bark'] } },
+    'c',
+    'd',
+  ],
+  [
     'constants',
     { oneOf: [ref('Cat'), having(2, pets.Dog)], ...byPetType({ 1: 'Cat' }) },
     { Pet: { type: 'object' }, Cat: having(1, pets.Cat) },
@@ -217,6 +224,23 @@ it('follows a discriminator in depth, beside null, and in the generated types', 
   expect(await verdicts(applied, 'hook', values)).toEqual([true, false])
   expect(typescriptOf('s', applied.types)).toMatch(/petType: "Cat"\s+} & HookCat \| .*\| null/s)
   expect((await apply(openApi(ref('Cat'), petsWithParent))).code).toBe(0)
+})
+
+it.each<[string, object, object]>([
+  ['an `enum`', { oneOf: [...catOrDog, { enum: [null], nullable: true }], ...byPetType() }, pets],
+  [
+    'a nullable alternative',
+    { oneOf: catOrDog, ...byPetType() },
+    { ...pets, Cat: { type: 'object', nullable: true } },
+  ],
+])('allows null beside a discriminator for %s', async (_, body, schemas) => {
+  const applied = await apply(openApi(body, schemas))
+  expect(await verdicts(applied, 'hook', [null, { petType: 'Cat' }, {}])).toEqual([true, true, false])
+})
+
+it('takes a child or null for no union', async () => {
+  const applied = await apply(openApi({ anyOf: [ref('Cat'), { type: 'null' }] }, petsWithParent))
+  expect(await verdicts(applied, 'hook', [null, { petType: 'Lion' }, {}])).toEqual([true, true, false])
 })
 
 it('names the types of envelopes after their discriminator', async () => {

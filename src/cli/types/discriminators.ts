@@ -1,7 +1,7 @@
 // Spells OpenAPI's `discriminator` in plain JSON Schema, where the keyword means nothing.
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { mapSchema } from '../../base/json/map-schema.ts'
-import { chainOf, partOf, partsOf, valuesOf, type Part } from './references.ts'
+import { chainOf, partOf, partsOf, resolved, valuesOf, type Part } from './references.ts'
 
 /** A `oneOf` or `anyOf` in which the value of one property chooses the alternative. */
 interface Union {
@@ -45,7 +45,7 @@ export function unionOf(document: Part, schema: Part): Union | undefined {
   const keyword = keywordOf(schema)
   if (keyword === undefined) return undefined
   const listed = schema[keyword] as unknown[]
-  const objects = listed.filter((one) => partOf(one).type !== 'null')
+  const objects = listed.filter((one) => !isOnlyNull(partOf(one)))
   const owner = 'discriminator' in schema ? schema : sharedParent(document, objects)
   if (owner === undefined) return undefined
   const { propertyName: property, mapping, defaultMapping } = discriminatorOf(owner)
@@ -56,8 +56,7 @@ export function unionOf(document: Part, schema: Part): Union | undefined {
     throw refusal(owner, 'is beside both `oneOf` and `anyOf`: keep one of them')
   const mapped = Object.entries(partOf(mapping)).map(([value, to]) => {
     const $ref = /[#/]/.test(String(to)) ? to : `#/components/schemas/${to}`
-    const target = chainOf(document, { $ref }).at(-1)
-    const choice = objects.find((one) => chainOf(document, one).at(-1) === target)
+    const choice = nearestTo(document, $ref, objects)
     if (choice === undefined && owner === schema)
       throw refusal(owner, `maps ${value} to ${to}, which is not in its \`${keyword}\`: add it there`)
     return { value, choice }
@@ -66,11 +65,24 @@ export function unionOf(document: Part, schema: Part): Union | undefined {
     const keys = mapped.filter(({ choice }) => choice === one).map(({ value }) => value)
     return { schema: one, values: objects.includes(one) ? valuesFor(document, owner, one, keys) : [] }
   })
+  if (objects.length === listed.length && objects.some((one) => resolved(document, one).nullable === true))
+    choices.push({ schema: { type: 'null' }, values: [] })
   const taken = new Set<unknown>()
   for (const value of choices.flatMap(({ values }) => values))
     if (taken.has(value) || !taken.add(value))
       throw refusal(owner, `has several alternatives for ${value}: give each its own values in \`mapping\``)
   return { keyword, property, choices }
+}
+
+function isOnlyNull({ type, const: value, enum: values }: Part): boolean {
+  return type === 'null' || value === null || JSON.stringify(values) === '[null]'
+}
+
+/** The alternative that a reference means. Several may lead there, if one extends another with keywords beside its `$ref`. */
+function nearestTo(document: Part, $ref: unknown, choices: unknown[]): unknown {
+  const target = chainOf(document, { $ref }).find((one) => Object.keys(one).join() !== '$ref')
+  const distance = (one: unknown): number => chainOf(document, one).indexOf(target!)
+  return choices.filter((one) => distance(one) >= 0).toSorted((a, b) => distance(a) - distance(b))[0]
 }
 
 /** The keys of `mapping` choose an alternative. Without any, its name does, unless it only allows other values. */
@@ -115,6 +127,7 @@ function spelled(schema: Part, { keyword, property, choices }: Union): Part {
 }
 
 function sharedParent(document: Part, choices: unknown[]): Part | undefined {
+  if (choices.length < 2) return undefined
   const [first = [], ...others] = choices.map((one) => partsOf(document, one))
   const isParent = (part: Part): boolean => 'discriminator' in part && !keywordOf(part)
   const inherited = first.filter((part) => !chainOf(document, choices[0]).includes(part))
