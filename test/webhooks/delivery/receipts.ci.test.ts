@@ -41,6 +41,16 @@ const stored = (count: number) =>
     extent(120_000, 500_000),
   )
 
+/** VACUUM alone keeps dead rows while any database of the server has an older transaction open. */
+async function dropDeadReceipts(): Promise<void> {
+  await world.sql(`do $$ begin
+    create temp table live on commit drop as table millrace.delivery_receipts;
+    truncate millrace.delivery_receipts;
+    insert into millrace.delivery_receipts overriding system value table live;
+  end $$`)
+  await world.sql('vacuum full millrace.delivery_receipts')
+}
+
 const receiptsOf = (offset: number) =>
   world.sql(`select webhook_id, status, attempt, url from millrace.event_receipts('orders', $1)`, [offset])
 
@@ -81,7 +91,7 @@ async function flushed(id: string, count: number, each: number): Promise<number[
     `update millrace.delivery_receipts set at = now() - ($1 - (last_offset - $2 + $3) / $3::integer * $3) * interval '1 ms'`,
     [count + each, row!.offsets[0], each],
   )
-  await world.sql('vacuum full millrace.delivery_receipts')
+  await dropDeadReceipts()
   return row!.offsets
 }
 
@@ -328,7 +338,7 @@ it('D4: the daily scan reads few receipts for each former URL that is still name
     select id, (row_number() over (order by at) - 1) / 30 as version from millrace.delivery_receipts) n where n.id = r.id`)
   await world.sql(`insert into millrace.former_urls (webhook_id, last_version, url, replaced_at)
     select webhook_id, version, 'https://example.com/' || version, max(at) from millrace.delivery_receipts group by 1, 2`)
-  await world.sql('vacuum full millrace.delivery_receipts')
+  await dropDeadReceipts()
   const { entries } = await readsOf(world.db, scan)
   expect(await formerUrls()).toHaveLength(100)
   expect(entries).toBeLessThan(2_000)
