@@ -1,7 +1,7 @@
 // Spells OpenAPI's `discriminator` in plain JSON Schema, where the keyword means nothing.
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { mapSchema } from '../../base/json/map-schema.ts'
-import { chainOf, partOf, partsOf, resolved, valuesOf, type Part } from './references.ts'
+import { chainOf, partOf, partsOf, resolved, targetOf, valuesOf, type Part } from './references.ts'
 
 /** A `oneOf` or `anyOf` in which the value of one property chooses the alternative. */
 interface Union {
@@ -80,8 +80,8 @@ function isOnlyNull({ type, const: value, enum: values }: Part): boolean {
 
 /** The alternative that a reference means. Several may lead there, if one extends another with keywords beside its `$ref`. */
 function nearestTo(document: Part, $ref: unknown, choices: unknown[]): unknown {
-  const target = chainOf(document, { $ref }).find((one) => Object.keys(one).join() !== '$ref')
-  const distance = (one: unknown): number => chainOf(document, one).indexOf(target!)
+  const target = targetOf(document, { $ref })
+  const distance = (one: unknown): number => chainOf(document, one).indexOf(target)
   return choices.filter((one) => distance(one) >= 0).toSorted((a, b) => distance(a) - distance(b))[0]
 }
 

@@ -39,6 +39,11 @@ export function chainOf(document: unknown, value: unknown): Part[] {
   return [...chain]
 }
 
+/** The first schema on the way of its references that is more than a `$ref`; in a circle, the schema itself. */
+export function targetOf(document: unknown, schema: unknown): Part {
+  return chainOf(document, schema).find((one) => Object.keys(one).join() !== '$ref') ?? partOf(schema)
+}
+
 /** What a value that isn't a schema refers to, with the fields beside its `$ref`. */
 export function resolved(document: unknown, value: unknown): Part {
   return Object.assign({}, ...chainOf(document, value).toReversed()) as Part
@@ -75,8 +80,7 @@ export function ownSchema(
   given: unknown,
   prepare = (schema: Part, _isRoot: boolean): Part => schema,
 ): JsonSchema {
-  const chain = chainOf(document, given)
-  const root = chain.find((one) => Object.keys(one).join() !== '$ref') ?? partOf(given)
+  const root = targetOf(document, given)
   const taken = new Set(Object.keys(partOf(root.$defs)))
   const names = new Map<unknown, string>()
   function moved(reference: string): string {
