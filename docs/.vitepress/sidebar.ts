@@ -20,35 +20,36 @@ const page = (link: string, text: string, about: string): Page => ({ text, link,
 
 export const sidebar: Section[] = [
   {
-    text: 'Start',
+    text: 'Send webhooks',
     items: [
-      page('/start/how-it-works', 'How it works', 'offsets, LISTEN and polling, forwarders and drains'),
-      page('/start/install', 'Install', 'add Millrace to an app with `init`, or by hand'),
-      page('/start/first-webhook', 'Your first webhook', 'publish an event, and receive it'),
-      page('/start/hono-drizzle-neon', 'Hono, Drizzle and Neon', 'a whole Worker, from schema to deploy'),
+      page('/start/install', 'Install', 'add Millrace to an app, and start it'),
+      page('/events/publish', 'Publish events', 'store an event in your own transaction'),
+      page('/webhooks/', 'Register an endpoint', "send a customer's events to their URL"),
+      page('/webhooks/verify', 'Verify a webhook', 'check the signature in a receiver'),
+      page('/webhooks/retries', 'Retries and order', 'what happens when an endpoint fails'),
+      page('/webhooks/recover', 'Recover', 'find out what failed, and send it again'),
+      page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
+      page('/webhooks/test', 'Test your webhooks', 'check what your code sends, without a server'),
+      page('/deploy/', 'Deploy', 'who delivers, and the steps for each platform'),
+      page('/operate/production', 'Operate', 'keys, alerts and upkeep in production'),
     ],
   },
   {
-    text: 'Webhooks',
+    text: 'More on webhooks',
     items: [
       page(
-        '/webhooks/',
-        'Send webhooks',
-        "create, list, change, limit, test and delete your customers' endpoints",
+        '/webhooks/for-customers',
+        'For your customers',
+        'a page to give to whoever receives your webhooks',
       ),
+      page('/start/how-it-works', 'How it works', 'offsets, LISTEN and polling, forwarders and drains'),
+      page('/start/first-webhook', 'Your first webhook', 'publish an event, and receive it'),
+      page('/start/hono-drizzle-neon', 'Hono, Drizzle and Neon', 'a whole Worker, from schema to deploy'),
       page(
         '/webhooks/any-language',
         'Django, Rails or Go',
         'publish in your transaction with SQL, test it, join the deliveries, and read a stream',
       ),
-      page('/webhooks/verify', 'Verify a webhook', 'check the signature in a receiver'),
-      page('/webhooks/retries', 'Retries and order', 'the schedule, ordering keys, and disabled endpoints'),
-      page(
-        '/webhooks/recover',
-        'Recover, replay and pause',
-        'the delivery log, dead letters, skipping events, rotating secrets',
-      ),
-      page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
       page('/webhooks/settings-page', 'Your own settings page', 'record who changes an endpoint there'),
       page('/webhooks/authentication', 'Authentication', 'passwords, tokens and OAuth 2 for endpoints'),
       page('/webhooks/formats', 'Formats', 'your own payloads and signatures'),
@@ -58,7 +59,6 @@ export const sidebar: Section[] = [
   {
     text: 'Events',
     items: [
-      page('/events/publish', 'Publish events', 'streams, and the transactional outbox'),
       page('/events/schemas', 'Schemas', 'typed and validated events'),
       page(
         '/events/consumers',
@@ -72,9 +72,8 @@ export const sidebar: Section[] = [
     ],
   },
   {
-    text: 'Deploy',
+    text: 'Platforms',
     items: [
-      page('/deploy/', 'Platforms', 'what runs where, and what an app serves'),
       page(
         '/deploy/service',
         'As a service',
@@ -104,9 +103,8 @@ export const sidebar: Section[] = [
     ],
   },
   {
-    text: 'Operate',
+    text: 'Operations',
     items: [
-      page('/operate/production', 'Going to production', 'keys, roles, proxies, connections and memory'),
       page('/operate/console', 'The console', 'open it, and use your own login'),
       page('/operate/monitoring', 'Monitoring', 'alerts, metrics, logs and traces'),
       page('/operate/retention', 'How long data is kept', 'retention, clean-up, and erasures'),
@@ -241,6 +239,22 @@ export const sidebar: Section[] = [
       page('/reference/guarantees', 'Guarantees', 'what holds through crashes, deploys and failovers'),
       page('/reference/security', 'Security', "what Millrace protects against, and what it doesn't"),
       page('/reference/sql', 'SQL', 'public functions and views'),
+      page(
+        '/reference/managing-webhooks',
+        'Managing webhooks',
+        'list, change, limit, test and delete endpoints',
+      ),
+      page(
+        '/reference/signatures',
+        'Signatures',
+        'other languages, public keys, and how a signature is made',
+      ),
+      page(
+        '/reference/recovery',
+        'Rules for recovery',
+        'the other ways to send events again, to skip them, and to pause',
+      ),
+      page('/reference/portal', 'Rules for the portal', 'links, branding, embedding, and what customers see'),
       page(
         '/reference/deliveries',
         'Rules for deliveries',
