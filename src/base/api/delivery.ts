@@ -116,7 +116,7 @@ export interface WebhookAttempt {
    * it twice. Only kept for a webhook's last ten takeovers.
    */
   afterTakeover?: boolean
-  /** Who made it, as in `GET /v1/workers`. Null for customers, and if an earlier release made it. */
+  /** Who made it, as in `GET /v1/workers`. Null for customers, and if it isn't recorded. */
   worker: string | null
   /** What was sent. Only kept if the webhook has a format in code. */
   request?: SentRequest

@@ -140,7 +140,7 @@ export interface RunDetails extends Omit<ListedRun, 'dataPreview'> {
   progress: unknown
   /** The sum of its `callMany` steps; missing until one has children. */
   children?: ChildCounts
-  /** Who runs it now, or made the attempt that ended it, as in `GET /v1/workers`. Null: nobody, or an earlier release. */
+  /** Who runs it now, or made the attempt that ended it, as in `GET /v1/workers`. Null: nobody, or it isn't recorded. */
   worker: string | null
   /** The name of the shared limit that has no room for it now. Null: none holds it back. */
   waitsForLimit: string | null

@@ -72,7 +72,7 @@ export interface FailedAttempt {
    * `RENDER_GIT_COMMIT`, `FLY_IMAGE_REF`, `K_REVISION` or the binding `CF_VERSION_METADATA`.
    */
   deployment: string | null
-  /** Who made it, as in `GET /v1/workers`; null: an earlier release. */
+  /** Who made it, as in `GET /v1/workers`; null: it isn't recorded. */
   worker: string | null
   error: RunError
 }

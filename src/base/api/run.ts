@@ -52,7 +52,7 @@ export interface Run<Result = unknown, Time = Date, Progress = unknown> {
   children?: ChildCounts
   /** The customer that the run belongs to. */
   tenant: string | null
-  /** Who runs it now, or made the attempt that ended it, as in `GET /v1/workers`. Null: nobody, or an earlier release. */
+  /** Who runs it now, or made the attempt that ended it, as in `GET /v1/workers`. Null: nobody, or it isn't recorded. */
   worker: string | null
   /** When the run was created. */
   sentAt: Time

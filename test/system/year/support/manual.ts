@@ -58,7 +58,7 @@ const tablesOf: Record<string, string[]> = {
   'the request of a format and, with `logAnswers`, the response of a success at the first attempt': [
     'sent_requests',
   ],
-  'successes that a release without receipts has logged': ['successes'],
+  'logged successes that have no receipt': ['successes'],
   'logged failures and retries, with their responses': ['attempts', 'sent_requests'],
   'the tenant of an event that has failed at a webhook for all tenants (an erasure needs it)': [
     'failed_events',

@@ -41,8 +41,8 @@ export const serverNotes = {
       'awake or stopped while asleep, or when its successor starts on the same host.',
     "Not listed are processes of another environment, the original's in a copy of the database, and `queue.work`.",
     "`name` is the `worker` of a delivery's attempt, of a run's failed attempt, and of a run. A run has " +
-      'it while it is running, and after an attempt has ended it. It is null if an earlier release made ' +
-      "the attempt, and for a tenant's key or token.",
+      'it while it is running, and after an attempt has ended it. It is null if the attempt was stored ' +
+      "without a name, and for a tenant's key or token.",
   ],
   'GET /openapi.json': [
     'If you send a key with the scope `read`, it also lists your event types, as `webhooks`.',
