@@ -77,7 +77,7 @@ export function configOf(options: ViteUserConfig['test']): ViteUserConfig {
       expect: { poll: { timeout: 60_000, interval: 20 } },
       // That suite is published as TypeScript, which Node 20 does not run.
       server: { deps: { inline: ['@node-ts/bus-test'] } },
-      // Files of one process share what they import: to load it anew for each took a sixth of the time.
+      // Files of one process share what they import: loading it anew for each would take a sixth of the time.
       isolate: false,
       // Optimizing PGlite's WebAssembly takes longer than all that the tests then do with it.
       execArgv: ['--liftoff-only'],

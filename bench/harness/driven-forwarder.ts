@@ -37,7 +37,7 @@ const formats: LocalFormats = () => ({
 })
 
 async function load(checkout: string) {
-  // 0.5.0 has none
+  // the engine of an older checkout may have none
   const hasLayers = existsSync(`${checkout}/src/webhooks/engine/attempt`)
   const from = <Module>(path: string): Promise<Module> => import(`${checkout}/src/${path}.ts`)
   return {

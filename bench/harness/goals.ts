@@ -197,11 +197,10 @@ export const goals: readonly Goal[] = [
     figure('P113', 'each delivery of one event to all', `to-all-${size}`, 'buffers', 150),
     figure('P113', 'each due retry after an outage', `due-retries-${size}`, 'buffers', 200),
   ]),
-  // a quarter of what 0.5.0 takes
   figure('P114', '`/metrics`', 'metrics-50000', 'buffers', 22_900),
   figure('P114', '`doctor`', 'doctor-50000', 'buffers', 312_000),
   figure('P114', 'an idle poll of 1,000 streams', 'idle-streams-1000', 'buffers', 4_700),
-  // more than a quarter, because its lists let tenants take turns
+  // this allows for its lists, which let tenants take turns
   figure('P114', 'the overview', 'overview-50000', 'buffers', 36_000),
   ...[
     figure(

@@ -77,7 +77,7 @@ async function megabytesOf(folder: string): Promise<number> {
   return Number.parseInt((await run('du', ['-sk', folder])).stdout) / 1024
 }
 
-/** The bench's older programs import the source. */
+/** Some of the bench's programs import the source. */
 const installedInstead: Plugin = {
   name: 'installed',
   setup(build) {

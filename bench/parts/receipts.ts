@@ -1,7 +1,7 @@
 // P140: what receipts cost. All figures are counts, so they ignore the load.
 //
 // Instructions are counted as in `lone-event`, with 200 customers. A burst leaves out the publish. Their goals need `--before` to be
-// 0.9.0, which writes no receipts.
+// a checkout that writes no receipts.
 //
 // The other cases store events with one INSERT, and their receipts with the function that a flush calls. Bytes are those of the table
 // and its indexes, while 100 customers get their events in turn. A look-up is the costliest of 1,000 calls of `event_receipts`, all over a

@@ -6,7 +6,7 @@
 -- so work that is done a moment late still counts.
 --
 -- If all leases were valid, which is nearly always the case, this returns {0}. Writing and reading a thousand
--- positions took the caller as long as the rest of the result.
+-- positions would take the caller as long as the rest of the result.
 --
 -- None of these functions checks the state: a message has a token if and only if it is `leased` (a check
 -- constraint). With the state in the query, the planner would use the partial index of all leased or delayed

@@ -1,4 +1,4 @@
--- Release 0.9.0 stored dedupe keys without their tenant. This gives each of these keys to the tenant whose message has it, so that
+-- An upgraded database can have dedupe keys without their tenant. This gives each of these keys to the tenant whose message has it, so that
 -- the key still holds for that tenant, and for nobody else. Call it before you take a key. The arrays are parallel.
 --
 -- A tenant leaves the key of another tenant alone, so it never waits for that tenant's transaction.

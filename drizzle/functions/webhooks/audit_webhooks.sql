@@ -3,7 +3,7 @@
 --
 -- p_old_url is the URL before an update. Like the new one, it stays out of the event (W21).
 --
--- The `keyName` of p_by is stored beside `by`, because a server of 0.9.0 shows a customer all of `by` except its name.
+-- The `keyName` of p_by is stored beside `by`, because a server of an earlier release shows a customer all of `by` except its name.
 CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
   p_type text,
   p_by json,

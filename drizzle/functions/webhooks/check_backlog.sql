@@ -1,7 +1,7 @@
 -- Goes through all webhooks of these streams, and adds those that the backlog lacks. That sets the backlog up for a stream with a
 -- history, and later is a safety net. It leaves a stream alone whose last check has ended less than p_check_after ago.
 --
--- 0.7.0 stored a pause as `saturated`, and could leave that flag behind. So it settles a webhook that has the flag and has had a pause.
+-- In an upgraded database, `saturated` can be left over from a pause. So this settles a webhook that has the flag and has had a pause.
 -- If the flag was right, that costs one claim, whose worker sets it again.
 --
 -- A call checks about 5,000 webhooks, and the next call of any worker goes on from `routed_streams.checked_id`.

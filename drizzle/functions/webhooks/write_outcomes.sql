@@ -10,8 +10,8 @@
 -- - failed: its last attempt has failed. isInOutage: that was part of an outage. recovered: an outage has ended.
 -- - changed: the caller knows that the webhook was changed. isRepeat: it repeats a flush that has failed.
 --
--- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
--- plan, and 0.3 ms to run.
+-- This is a function because sessions cache the plans of functions: a plain statement takes several times as long to parse and
+-- plan as to run.
 CREATE OR REPLACE FUNCTION "millrace"."write_outcomes"(
   p_ids text[],
   p_tokens uuid[],

@@ -126,8 +126,7 @@ export function withMillrace(
  * - An alarm usually starts within milliseconds, but can be a minute late during Cloudflare's maintenance.
  * - An active object keeps its code through a deploy or a rollback. When a wake comes from another version, the
  *   scheduler asks an object that wasn't running which version is deployed, at most every 15 seconds. Objects with
- *   other code then finish their jobs, and take no more. This needs the binding `CF_VERSION_METADATA`. Objects of a
- *   release without this check keep working until Cloudflare resets them.
+ *   other code then finish their jobs, and take no more. This needs the binding `CF_VERSION_METADATA`.
  * - In a gradual deployment, each object has one version, and one object gets all work while there is little. So a job
  *   that only the new version has may wait until that version has all traffic.
  *

@@ -139,9 +139,6 @@ export interface App<Env = Variables> {
    * - `onFailure` needs a slot, but no start of a `{ starts, perMs }`. `onEnd` has no limits.
    * - A deploy that adds, changes or removes a limit applies at once to the runs that wait. Running ones go on,
    *   and count towards a new `concurrency`.
-   * - Workers of the release before shared limits keep to them, because the database applies them. Their first
-   *   claims may prefetch runs, which start up to 500 ms after they were counted. A rollback to that release
-   *   removes the limits.
    * - Two apps on one database share a limit of the same name, and the latest deploy sets its values. A serverless
    *   app isn't woken by the other one, and checks again when the other's lease would have ended.
    *

@@ -356,7 +356,7 @@ export interface Runs<
    * | if | the key's next run starts |
    * | --- | --- |
    * | the code stops | within 2 seconds |
-   * | the worker crashes, stops, or runs an older Millrace | within 2 seconds of the lease's end |
+   * | the worker crashes or stops | within 2 seconds of the lease's end |
    * | the code never stops | at `timeoutMs` or the function's time limit; without either, after 10 minutes |
    *
    * Its `signal` aborts at once in a long-running process, or within a second without LISTEN. A serverless function

@@ -58,9 +58,6 @@ export type WebhookAuth = BasicAuth | OAuth2
  * `millrace reseal` covers credentials. If an answer repeats one of six characters or more, the attempt log has `***`
  * in its place. That covers plain text, the credential's own Base64, and the escapes of JSON, URLs, forms and HTML,
  * also one inside another.
- *
- * Upgrade all processes first. Releases without credentials leave the webhook's events waiting, and log that they can't
- * decrypt its secrets. They send test events and queue messages without credentials, and their `reseal` skips them.
  */
 export interface WebhookCredentials {
   /** Credentials for the `authorization` header. They are stored like the signing secret. */

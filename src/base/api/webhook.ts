@@ -144,8 +144,6 @@ export interface WebhookChoices {
    * How requests are signed: `v1` (HMAC-SHA256), `v2a` (ed25519, with the webhook's id as the endpoint id) or the older
    * `v1a` (ed25519). With ed25519, `secret` is a private key, so give receivers the webhook's `publicKey`. Default:
    * `v1`, or `v1a` if `secret` is a private key.
-   *
-   * Upgrade all processes that deliver before you use `v2a`: releases without it sign these requests with `v1a`.
    */
   signature: 'v1' | 'v1a' | 'v2a'
 }

@@ -5,7 +5,7 @@ const splitArguments = `E'\\x1E', ''`
 
 /**
  * Joins JSON texts into one text parameter for {@link splitJsonList}. In an array literal, every quote would have
- * to be escaped, which took a quarter of the CPU time of publishing a thousand events.
+ * to be escaped, which takes a quarter of the CPU time of publishing a thousand events.
  *
  * It also takes labels and numbers, which have no control characters either. Use it for those if some can be null:
  * with array_nulls off, NULL in an array literal is a text.

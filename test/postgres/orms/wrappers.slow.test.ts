@@ -71,7 +71,7 @@ function cellsOf(client: string): Cell[] {
   )
 }
 
-/** The cells in which a release has gone wrong. */
+/** The cells that are easy to get wrong, so no sample leaves them out. */
 const known: Pick<Cell, 'habit' | 'handler'>[] = [
   { habit: 'has a deadline', handler: 'is stuck in a savepoint' },
   { habit: 'has a deadline', handler: 'is stuck, and goes on writing' },

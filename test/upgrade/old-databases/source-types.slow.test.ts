@@ -1,4 +1,4 @@
-// Sources of Twilio and Meta could have older event types. The real last release takes part, as it does for users.
+// Stored sources of Twilio and Meta can have older event types. The real last release takes part, as it does for users.
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'

@@ -248,7 +248,7 @@ it.for(['library', 'key'] as const)(
     expect(shown.map((entry) => entry.by)).toEqual(Array.from({ length: 11 }, () => by))
     const events = [...(await eventsOf(id)), ...(await eventsOf(imported!.id!))]
     const keyName = kind === 'key' ? 'root' : undefined
-    // a server of 0.9.0 shows a customer all of `by` except its name
+    // a server of an earlier release shows a customer all of `by` except its name
     const recorded = events.map(({ data }) => data as { by: unknown; keyName?: string })
     expect(recorded.map((data) => [data.by, data.keyName])).toEqual(
       Array.from({ length: 13 }, () => [by, keyName]),

@@ -47,7 +47,7 @@ function csv(...rows: Row[]): string {
   return [Object.keys(all[0]!), ...all.map((one) => quoted(Object.values(one)))].join('\n')
 }
 
-/** As releases that took every such line for Svix's stored it. */
+/** Stores such a line as an import from Svix, as an upgraded database can have it. */
 async function importAsSvix(stream: string, id: string): Promise<string> {
   const webhook = { stream, url, tenant: 'acme', secret, format: 'raw', headerPrefix: 'svix' } as const
   return (await app.store.webhooks.create({ ...webhook, metadata: { importedFrom: `svix:${id}` } })).id

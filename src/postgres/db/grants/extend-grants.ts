@@ -260,7 +260,7 @@ const needsOf: Record<string, Needs> = {
     },
   },
   '0100_named_databases_and_watches': { 'SELECT installation': { database_identity: 'EXECUTE' } },
-  // until here, functions did without these, so a role that was set up later may lack them
+  // the functions before this migration do without these, so a role that was set up later may lack them
   '0111_today_only': {
     'SELECT installation': { ancestry: 'SELECT' },
     'SELECT webhooks': { set_aside: 'SELECT' },

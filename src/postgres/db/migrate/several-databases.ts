@@ -1,4 +1,4 @@
-// Up to 0.9.0, an installation could spread its tenants over several databases. One migration makes each of them an installation
+// An installation that isn't upgraded yet can have its tenants in several databases. One migration makes each of them an installation
 // of its own. Nothing can finish a tenant's move after that.
 import { firstNames } from '../../../base/errors/text.ts'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
@@ -6,7 +6,7 @@ import { quotedText } from '../sql-text.ts'
 import type { Migrator } from './apply.ts'
 import type { MigrationFile } from './migration-file.ts'
 
-/** A database that 0.9.0 has joined with others. */
+/** A database that is joined with others. */
 export interface JoinedDatabase {
   name: string
   isHome: boolean

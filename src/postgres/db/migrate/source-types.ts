@@ -7,8 +7,8 @@ const addsColumn = '0028_types_and_ids_of_sources'
 const maxNamed = 20
 
 /**
- * Sources of Twilio and Meta could have event types that this version doesn't give. After an upgrade, the jobs and webhooks
- * that select those would silently get nothing. For other providers, the column never had an effect.
+ * Stored sources of Twilio and Meta can have event types that this version doesn't give. After an upgrade, the jobs and webhooks
+ * that select those would silently get nothing. For other providers, the column has no effect.
  *
  * @param missing the migrations that the schema lacks
  * @throws CONFLICT while such a source exists

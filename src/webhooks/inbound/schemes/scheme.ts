@@ -33,7 +33,7 @@ export interface Verifier {
 
 /**
  * A timestamp may be as old as the provider's retries, but only five minutes ahead. Stored ids stop replays meanwhile, so no
- * tolerance may exceed a week: earlier releases kept them for eight days.
+ * tolerance may exceed a week: an id that an earlier release has stored expires after eight days.
  *
  * @throws WEBHOOK_INVALID
  */

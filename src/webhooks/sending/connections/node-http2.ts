@@ -50,7 +50,7 @@ const keptOrigins = 1_000
 /**
  * Prefers HTTP/1.1, and uses HTTP/2 for receivers that speak nothing else. Those refuse the TLS handshake before
  * anything is sent, and the same attempt continues over HTTP/2. If one returns to HTTP/1.1, its next handshake says so,
- * and the attempt continues over that. With a receiver that speaks both, HTTP/1.1 was three times as fast.
+ * and the attempt continues over that. With a receiver that speaks both, HTTP/1.1 is three times as fast.
  */
 export function preferHttp1(http1: Sender, http2: Sender): Sender {
   const needsHttp2 = new Set<string>()

@@ -3,7 +3,7 @@ import type { App } from '../../../../src/app/entries/node-app.ts'
 
 /**
  * Lets orders fail with their labels, closes some of them, and retries only the labels. Returns those that have then
- * shipped. It only uses what 0.2.0 has.
+ * shipped.
  */
 export async function shipAfterRetry(app: App): Promise<string[]> {
   const printer = { isDown: true }

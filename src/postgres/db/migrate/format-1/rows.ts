@@ -19,7 +19,7 @@ INSERT INTO "millrace"."webhook_spans" (webhook_id, after, types)
     FROM "millrace"."webhooks" w`
 
 /**
- * The hash of an idempotent publish now includes the tenant and leaves out the trace. With the old one, a retry would
+ * The hash of an idempotent publish includes the tenant and leaves out the trace. With the hash of format 1, a retry would
  * be a conflict. Builds the same text as `contentHash` in streams/append-events.ts.
  */
 const rehashPublishes = `
