@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { oldestProcess } from '../postgres/db/migrate/older-processes.ts'
 import type { Cli } from './io.ts'
 import type { MigrateFlags } from './run-migrate.ts'
 
@@ -8,7 +7,7 @@ It uses DATABASE_URL_UNPOOLED, or DATABASE_URL, and the schema MILLRACE_SCHEMA. 
 of processes can run it at once, also through a pooler. It deletes no data, except that
 --yes ends the API keys and subscriptions that span databases. With --role, it
 also grants what \`millrace grants\` prints. Roles that have those grants already get what
-the new version needs. Stop all processes older than ${oldestProcess.version} first.`
+the new version needs. First stop all processes older than the previous release.`
 
 /** `millrace migrate` */
 export function addMigrate(program: Command, cli: Cli): void {
