@@ -2,7 +2,7 @@
 // checks that it is up to date.
 import { writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
-import { sidebar, unlisted } from '../docs/.vitepress/sidebar.ts'
+import { sidebar } from '../docs/.vitepress/sidebar.ts'
 
 /** The file of a page, from the root of the package. */
 function fileOf(link: string): string {
@@ -11,7 +11,7 @@ function fileOf(link: string): string {
 
 /** The text of llms.txt. */
 export function llmsTxt(): string {
-  const sections = [...sidebar, unlisted].map(({ text: title, items }) => {
+  const sections = sidebar.map(({ text: title, items }) => {
     const lines = items.map(({ text, link, about }) => `- [${text}](${fileOf(link)}): ${about}\n`)
     return `## ${title}\n\n${lines.join('')}`
   })

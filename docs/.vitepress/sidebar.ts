@@ -114,7 +114,7 @@ export const sidebar: Section[] = [
         'Backups, moves and failovers',
         'the commands, lost commits, and lost encryption keys',
       ),
-      page('/operate/upgrade', 'Upgrade', 'the steps, and what stays compatible'),
+      page('/operate/upgrade', 'Upgrade', 'the steps, security notices, and what stays compatible'),
     ],
   },
   {
@@ -290,15 +290,3 @@ export const sidebar: Section[] = [
     ],
   },
 ]
-
-/** Few people need these pages. Other pages link to them, and only llms.txt lists them. */
-export const unlisted: Section = {
-  text: 'Optional',
-  items: [
-    page(
-      '/reference/compatibility',
-      'Compatibility',
-      'upgrades from old releases, and the guarantees for their data',
-    ),
-  ],
-}
