@@ -73,6 +73,10 @@ describe('an upgrade step', () => {
     ['only an earlier release names it', ''],
     ['it has no backticks', '### Keys\nkeys.list has no limit.'],
     ['it is that of another call', '### Jobs\n`job.list` has no `limit`.\n### Keys\n`keys.list` is faster.'],
+    [
+      'it is in another item of the list',
+      '### Lists\n- `job.list` has no `limit`.\n- `keys.list` is faster.',
+    ],
     ['it is a part of another name', '### Keys\n`keys.list` has no `limitMs`.'],
   ])('is missing for an option if %s', (_, text) => {
     expect(missingForNames(option, stepsIn(text))).toEqual([
@@ -83,6 +87,7 @@ describe('an upgrade step', () => {
   it.each([
     ['only an earlier release names it', ''],
     ['the step has no code', '### Keys\n<!-- breaks README.md:7 -->'],
+    ['only another item has code', `### Keys\n- One <!-- breaks README.md:7 -->\n- Two\n${code}`],
     ['the step names another sample', `### Keys\n${code}\n<!-- breaks README.md:70 -->`],
   ])('is missing for a sample if %s', (_, text) => {
     expect(missingForSamples(sample, stepsIn(text))).toEqual([

@@ -1,12 +1,12 @@
 // Decides whether the changelog has the upgrade step for a break. docs/contributing/breaking-changes.md has the rule.
 import type { Name } from './reference-names.ts'
 
-/** The text under each heading above that of the release. The newest section counts, with or without a date. */
+/** Each list item above the release's heading, and the text between a heading and its list. The newest section counts, with or without a date. */
 export function stepsSince(version: string, changelog: string): string[] {
   const sections = changelog.split(/^(?=##+ )/m)
   const released = sections.findIndex((section) => section.split(/\s/)[1] === version)
   if (released < 0) throw new Error(`CHANGELOG.md has no heading for ${version}, the last release.`)
-  return sections.slice(0, released)
+  return sections.slice(0, released).flatMap((section) => section.split(/^(?=- )/m))
 }
 
 /** Says what to add for each name, unless one step has it in backticks, together with the call that took it. */
