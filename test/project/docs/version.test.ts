@@ -26,3 +26,7 @@ describe('the version in package.json', () => {
     expect(/^## (\d\S+)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(version)
   })
 })
+
+it('the changelog has at most 1,600 words, as `wc -w` counts them', () => {
+  expect(read('CHANGELOG.md').trim().split(/\s+/).length).toBeLessThanOrEqual(1600)
+})
