@@ -192,7 +192,7 @@ export function assertOneDatabase({ MILLRACE_DATABASES: value }: Environment): v
   if (unquoted(String(value ?? '').trim()) === '') return
   refuse(
     'MILLRACE_DATABASES',
-    'is no longer supported: remove it. First move all tenants home with Millrace 0.9.0, and set DATABASE_URL to the home database. Or open each database as an installation of its own, with new API keys and the same MILLRACE_ENCRYPTION_KEY. See "Several databases are gone" in CHANGELOG.md',
+    'is no longer supported: remove it. First move all tenants home with Millrace 0.9.0, and set DATABASE_URL to the home database. Or open each database as an installation of its own, with new API keys and the same MILLRACE_ENCRYPTION_KEY. See "Leave several databases" in docs/operate/upgrade.md',
   )
 }
 

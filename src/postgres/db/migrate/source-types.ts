@@ -33,7 +33,7 @@ export async function assertNoOldSourceTypes(
   const names = rows.map(({ name }) => String(name))
   const steps = [
     ...(isBeforeColumn ? ['Migrate and deploy with Millrace 0.9.0, which has both kinds of types.'] : []),
-    "Let the jobs, consumers and webhooks of these sources select the new types too, such as message.delivered beside DELIVERED, and messages beside page. Millrace's CHANGELOG.md lists them all.",
+    "Let the jobs, consumers and webhooks of these sources select the new types too, such as message.delivered beside DELIVERED, and messages beside page. Millrace's docs/operate/upgrade.md lists them all.",
     'Remove `typeVersion` from your code, and deploy that with your current Millrace.',
     `Run \`update ${table} set type_version = 2, version = gen_random_uuid() where type_version = 1\`, and migrate again.`,
   ]
