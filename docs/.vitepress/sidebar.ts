@@ -114,6 +114,11 @@ export const sidebar: Section[] = [
         'Backups, moves and failovers',
         'the commands, lost commits, and lost encryption keys',
       ),
+      page(
+        '/operate/hardening',
+        'Harden and tune',
+        'a new encryption key, database roles, private networks, a fixed IP address and memory',
+      ),
       page('/operate/upgrade', 'Upgrade', 'the steps, security notices, and what stays compatible'),
     ],
   },

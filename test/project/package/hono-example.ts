@@ -142,7 +142,7 @@ export function describeHonoExample(project: (folder?: string) => string): void 
 
 /** The first block of code with this text, on the page or on those that it sends its reader to. */
 function block(text: string): string {
-  const pages = ['start/hono-drizzle-neon', 'deploy/sleep', 'deploy/cloudflare', 'deploy/deploy-service']
+  const pages = ['start/hono-drizzle-neon', 'deploy/index', 'deploy/sleep', 'deploy/deploy-service']
   const blocks = pages.flatMap((page) => blocksOf(`docs/${page}.md`))
   return blocks.find(({ language, code }) => /sh|ini/.test(language) && code.includes(text))!.code.trim()
 }
