@@ -43,7 +43,6 @@ export const sidebar: Section[] = [
         'a page to give to whoever receives your webhooks',
       ),
       page('/start/how-it-works', 'How it works', 'offsets, LISTEN and polling, forwarders and drains'),
-      page('/start/first-webhook', 'Your first webhook', 'publish an event, and receive it'),
       page('/start/hono-drizzle-neon', 'Hono, Drizzle and Neon', 'a whole Worker, from schema to deploy'),
       page(
         '/webhooks/any-language',

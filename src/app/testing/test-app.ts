@@ -151,7 +151,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
 function needsNode(): MillraceError {
   return new MillraceError(
     'INVALID_SETTING',
-    "testApp needs Node, but this test runs in workerd. Run it in a Vitest project without Cloudflare's plugin: see docs/jobs/testing.md",
+    "testApp needs Node, but this test runs in workerd. Run it in a Vitest project without Cloudflare's plugin: see docs/webhooks/test.md",
   )
 }
 

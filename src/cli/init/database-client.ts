@@ -47,7 +47,7 @@ const orms: Record<string, Client> = {
   sequelize: {
     name: 'Sequelize',
     sample: [
-      "// copy asTx from the manual's docs/events/publish.md",
+      "// copy asTx from the manual's docs/reference/transactions.md",
       ...inside('sequelize.transaction', 'tx: asTx(tx)'),
     ],
   },

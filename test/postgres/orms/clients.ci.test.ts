@@ -194,7 +194,7 @@ it('the manual lists exactly the clients and versions that run the contract', ()
       ([name, version]) => `${clientNames[name]} ${/^(0\.)?\d+/.exec(version)![0]}`,
     ),
   )
-  const page = readFileSync(new URL('../../../docs/events/publish.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../../docs/reference/transactions.md', import.meta.url), 'utf8')
   const rows = /^\| client .*\n.*\n((?:\|.*\n)+)/m.exec(page)![1]!.trim().split('\n')
   const listed = rows.flatMap((row) => {
     const [, name, versions] = row.split('|').map((cell) => cell.trim())

@@ -94,13 +94,17 @@ it('the join from a table of invoices says when and where INV-1042 has arrived',
     eventOffset: bigint('event_offset', { mode: 'number' }),
   })
   const [first, moved] = [`${receiver.url}/first`, `${receiver.url}/moved`]
-  const { id } = await webhooks.create({ stream: 'events', tenant: 'org_123', url: first })
+  const { id } = await webhooks.create({ stream: 'events', tenant: 'acme', url: first })
   const own = await webhooks.create({ stream: 'events', allTenants: true, url: `${receiver.url}/own` })
-  const join = recipeOf('webhooks/index.md', 'event_receipts')
+  const join = recipeOf('reference/managing-webhooks.md', 'event_receipts')
   expect(blocksOf('README.md').map(({ code }) => code)).toContain(join)
   const arrivals = async () => (await db.$client.query(join)).rows
 
-  await runRecipe(recipeOf('webhooks/index.md', 'const invoice'), { db, events, invoices }, 'invoice')
+  await runRecipe(
+    recipeOf('reference/managing-webhooks.md', 'const invoice'),
+    { db, events, invoices },
+    'invoice',
+  )
   expect(await arrivals()).toEqual([{ delivered_at: null, status: null, url: null }])
   await app.start()
   const receipt = { delivered_at: expect.any(Date), status: 202, url: first }

@@ -1,10 +1,14 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { days, defineApp, minutes } from 'millrace/app'
+import { testApp } from 'millrace/testing'
+import { Pool } from 'pg'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { blocksOf, root } from './support/code-blocks.ts'
+import { recipeOf, runRecipe } from './support/run-recipe.ts'
 import { freePort } from '../../support/free-port.ts'
 import { compiled } from '../../support/compiled.ts'
 
@@ -16,9 +20,11 @@ interface Reader {
   seen(): string
 }
 
-const ports = ['8787', '9000', '3000']
+const ports = ['8787', '4000']
 /** These go on until they are stopped. */
-const stays = /millrace (?:dev|listen)|node .*(?:receiver|worker)/
+const stays = /millrace dev|receiver\.ts|worker\.js/
+/** These create the project and install packages. `install` stands in for them. */
+const installs = /^(?:npm|mkdir|cp) .*\n/gm
 
 let database: TestDatabase
 let folder: string
@@ -46,16 +52,18 @@ async function stop(child: ChildProcess): Promise<void> {
   await ended
 }
 
-/** `npx millrace` and `node` run the sources, as they would run the installed package. */
+/** `npx millrace`, `npx tsx` and `node` run the sources, as they would run the installed package. */
 function install(): void {
   const command = (name: string, script: string): void =>
     writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
   const node = `exec '${process.execPath}' --import tsx`
   command('node', `${node} "$@"`)
-  command('npx', `shift; exec '${process.execPath}' '${compiled('src/cli/main.ts')}' "$@"`)
+  command('tsx', `${node} "$@"`)
+  command('millrace', `exec '${process.execPath}' '${compiled('src/cli/main.ts')}' "$@"`)
+  command('npx', 'exec "$@"')
   const config = { extends: '../tsconfig.json', compilerOptions: { allowJs: true }, include: ['.'] }
   writeFileSync(join(folder, 'sources.json'), JSON.stringify(config))
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ type: 'module' }))
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'shop', type: 'module' }))
 }
 
 async function createReader(): Promise<Reader> {
@@ -64,8 +72,8 @@ async function createReader(): Promise<Reader> {
   let seen = ''
   const fitted = (code: string): string =>
     code
-      .replaceAll(/\b(?:8787|9000|3000)\b/g, (port) => own.get(port)!)
-      .replace('millrace listen', `millrace listen --port ${own.get('9000')}`)
+      .replaceAll(/\b(?:8787|4000)\b/g, (port) => own.get(port)!)
+      .replaceAll(installs, '')
       .replace('whsec_…', () => /whsec_\S+/.exec(seen)![0])
   const env = {
     ...process.env,
@@ -97,25 +105,43 @@ async function createReader(): Promise<Reader> {
     seen: () => seen,
     async follow(page) {
       for (const { language, code } of blocksOf(page)) {
-        const file = /^\/\/ (\S+\.m?js)\n/.exec(code)?.[1]
-        if (file !== undefined) writeFileSync(join(folder, file), fitted(code))
-        if (language !== 'sh') continue
-        // the page says to stop the receiver first; after it came the publish, which has ended
-        if (code.includes('--answer')) await stop(running.at(-2)!)
-        await run(fitted(code))
+        const file = /^\/\/ (\S+\.[jt]s)\n/.exec(code)?.[1]
+        // the page shows a part of what `init` has written
+        if (file === 'millrace.ts')
+          expect(readFileSync(join(folder, file), 'utf8').split('\n')).toEqual(
+            expect.arrayContaining(code.split('\n').slice(1)),
+          )
+        else if (file !== undefined) writeFileSync(join(folder, file), fitted(code))
+        if (language === 'sh') await run(fitted(code))
       }
     },
   }
 }
 
-it('the first webhook arrives as the page says', async () => {
+it('the first four pages lead from an empty project to a verified webhook', async () => {
   const reader = await createReader()
-  await reader.follow('docs/start/first-webhook.md')
-  await vi.waitFor(() => expect(reader.seen()).toMatch(/evt_\w+ \{\s+type: 'order.placed'/), {
-    timeout: 60_000,
-  })
-  expect(reader.seen()).toMatch(/✓ verified {2}order\.placed {2}evt_\w+ {2}→ 200/)
-}, 160_000)
+  for (const page of ['start/install', 'events/publish', 'webhooks/index', 'webhooks/verify'])
+    await reader.follow(`docs/${page}.md`)
+  await vi.waitFor(
+    () => {
+      expect(reader.seen()).toMatch(/verified evt_\w+ \{\s+type: 'order.placed'/)
+      expect(reader.seen()).toMatch(/^refused /m)
+    },
+    { timeout: 60_000 },
+  )
+  expect(reader.seen()).toMatch(/published at offset 1$/m)
+  expect(reader.seen()).toContain('401 Unauthorized')
+  // the event from before the webhook isn't sent
+  expect(reader.seen().match(/verified evt_/g)).toHaveLength(1)
+}, 240_000)
+
+describe('the tests on the page about testing', async () => {
+  const appFile = recipeOf('start/install.md', '// millrace.ts')
+  const declared = await runRecipe<object>(appFile, { days, defineApp }, '{ app, events }')
+  const given = { ...declared, minutes, testApp, Pool, expect, it, onTestFinished }
+  for (const text of ['// webhooks.test.ts', 'new Pool('])
+    await runRecipe(recipeOf('webhooks/test.md', text), given, 'undefined')
+})
 
 it('the first job is done as the page says', async () => {
   const reader = await createReader()

@@ -63,7 +63,7 @@ beforeAll(() => {
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
-const blocks = blocksOf('docs/webhooks/verify.md').filter(
+const blocks = blocksOf('docs/reference/signatures.md').filter(
   ({ language, code }) => language in languages && /^(?:def|func|function) verify\(/im.test(code),
 )
 
@@ -92,15 +92,12 @@ describe.each(blocks)('the receiver in $language', ({ language, code }) => {
   })
 })
 
-it.each(['index', 'verify'])(
-  'the request in %s.md is signed with the secret that verify.md names',
+it.each(['webhooks/index', 'reference/signatures'])(
+  'the request in %s.md is signed with the secret that signatures.md names',
   (page) => {
-    const [head, text] = recipeOf(`webhooks/${page}.md`, 'POST /hooks').trim().split('\n\n') as [
-      string,
-      string,
-    ]
+    const [head, text] = recipeOf(`${page}.md`, 'POST /hook').trim().split('\n\n') as [string, string]
     const headers = Object.fromEntries(head.split('\n').map((line) => line.split(': ')))
-    const [named] = /whsec_[\w+/=]+/.exec(readFileSync(join(root, 'docs/webhooks/verify.md'), 'utf8'))!
+    const [named] = /whsec_[\w+/=]+/.exec(readFileSync(join(root, 'docs/reference/signatures.md'), 'utf8'))!
     const at = new Date(1000 * Number(headers['webhook-timestamp']))
     expect(new Webhook(named).sign(headers['webhook-id'], at, text)).toBe(headers['webhook-signature'])
   },
@@ -108,7 +105,7 @@ it.each(['index', 'verify'])(
 
 it('the receiver in JavaScript accepts a request with three signatures, and no changed one', async () => {
   const given = { Webhook, process: { env: { WEBHOOK_SECRET: secret } }, console: { log() {} } }
-  const code = recipeOf('webhooks/verify.md', 'function POST(')
+  const code = recipeOf('reference/signatures.md', 'function POST(')
   const receive = await runRecipe<(request: Request) => Promise<Response>>(code, given, 'POST')
   const headers = await signed(new Date(), [secretOf('the newest'), secretOf('a new one'), secret])
   const statusOf = async (text: string): Promise<number> =>

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { folderOf, programsOf, root } from './code-blocks.ts'
+import { folderOf, programsOf, root, type Program } from './code-blocks.ts'
 
 const run = promisify(execFile)
 
@@ -13,9 +13,17 @@ const fromRootOfApp = (code: string, name: string): string =>
     (_all, path) => ` from '${'../'.repeat(name.split('/').length - 1)}${path}.ts'`,
   )
 
+/** A page that imports `./millrace.ts` without showing it means the file that `init` writes. */
+function withAppFile(programs: Program[]): Program[] {
+  const isAppFile = ({ name }: Program): boolean => name === 'millrace.ts'
+  const isImported = programs.some(({ code }) => code.includes(" from './millrace.ts'"))
+  if (!isImported || programs.some(isAppFile)) return programs
+  return [...programs, ...programsOf('docs/start/install.md').filter(isAppFile)]
+}
+
 /** Writes a page's programs into a folder, and returns their files. */
 export function writeProgramsOf(page: string, folder: string, from: string = root): string[] {
-  return programsOf(page, from).map(({ name, code }) => {
+  return withAppFile(programsOf(page, from)).map(({ name, code }) => {
     const file = join(folder, folderOf(page), name.replace(/\.m?js$/, '.ts'))
     mkdirSync(dirname(file), { recursive: true })
     writeFileSync(file, `${fromRootOfApp(code, name)}\nexport {}\n`)
