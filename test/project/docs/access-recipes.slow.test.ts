@@ -115,18 +115,22 @@ it('the token of "Live updates" is only for a user with a customer, and is not c
 
 it("a customer's portal link and key show only that customer", async () => {
   const app = await twoCustomers()
-  const page = 'webhooks/portal.md'
+  const page = 'reference/portal.md'
   const client = createClient({
     url: 'http://app.test/millrace',
     key: rootKey,
     fetch: (url, init) => app.fetch(new Request(url, init)),
   })
+  const route = recipeOf('webhooks/portal.md', 'customerOf(request)')
+  const answerFor = async (tenant: unknown): Promise<Response> => {
+    const given = { app, events: 'events', customerOf: () => tenant }
+    return (await runRecipe<() => Promise<Response>>(route, given, 'GET'))()
+  }
+  for (const none of [null, undefined, '']) expect((await answerFor(none)).status).toBe(403)
+  const redirect = await answerFor('org_123')
+  expect([redirect.status, redirect.headers.get('cache-control')]).toEqual([303, 'no-store'])
   const links = [
-    await runRecipe<string>(
-      recipeOf(page, '{ url } = await app.portalLink('),
-      { app, events: 'events' },
-      'url',
-    ),
+    redirect.headers.get('location')!,
     await runRecipe<string>(
       recipeOf(page, 'millrace.createPortalLink('),
       { createClient: () => client },

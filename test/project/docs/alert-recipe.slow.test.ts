@@ -21,7 +21,7 @@ it("the guide's alerts reach the operator, and a customer can't read, change or 
   const samples = [
     recipeOf(guide, '/v1/keys').replace('http://127.0.0.1:8787', url),
     recipeOf(guide, 'ops.example'),
-    recipeOf('webhooks/portal.md', '/v1/keys'),
+    recipeOf('reference/portal.md', '/v1/keys'),
   ]
   const printed = await runCurl(samples.join('\n'), { MILLRACE_ROOT_KEY: rootKey, RECEIVER: receiver.url })
   const [endpoint, alerts, customerKey] = printed

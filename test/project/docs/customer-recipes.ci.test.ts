@@ -53,15 +53,15 @@ it('the loop after an outage recovers the webhooks on every page, and leaves a d
 
   receiver.answer({ status: 200 })
   for (const _ of ['once', 'again'])
-    await runRecipe(recipeOf('webhooks/recover.md', "problem: 'any'"), { webhooks }, 'cursor')
+    await runRecipe(recipeOf('reference/recovery.md', "problem: 'any'"), { webhooks }, 'cursor')
   await receiver.waitFor((all) => new Set(all.slice(25).map(({ path }) => path)).size === 24)
   expect(await webhooks.get(gone.id)).toMatchObject({ state: 'disabled' })
 })
 
 it('a customer pulls its own events with their headers, and nothing else', async () => {
   const app = apps.create()
-  const key = await runRecipe<string>(recipeOf('webhooks/portal.md', 'const reader'), { app }, 'reader.key')
-  const path = recipeOf('webhooks/portal.md', '?after=').split(/\s/)[1]!
+  const key = await runRecipe<string>(recipeOf('reference/portal.md', 'const reader'), { app }, 'reader.key')
+  const path = recipeOf('reference/portal.md', '?after=').split(/\s/)[1]!
   const publish = (stream: string, tenant: string, data: number): Promise<unknown> =>
     app.store.stream(stream).publish({ type: 'a', tenant, data, headers: { region: 'eu' } })
   const get = (from: string): Promise<Response> => call(app, from, undefined, key)
@@ -140,6 +140,6 @@ it('a customer who checks for missed events finds just those, on every page', as
     handledIds: new Set(kept.map(({ headers }) => headers['webhook-id'])),
     handle: ({ data }: { data: unknown }) => missed.push(data),
   }
-  await runRecipe(recipeOf('webhooks/recover.md', 'handledIds'), customer, 'after')
+  await runRecipe(recipeOf('reference/recovery.md', 'handledIds'), customer, 'after')
   expect(missed).toEqual(lost)
 })

@@ -8,7 +8,7 @@ import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { startedApps, withObjects } from '../../runtime/edge/support/ways.ts'
 
 const start = usePlatform()
-const sample = transformSync(recipeOf('webhooks/retries.md', 'mailCustomer'), { loader: 'ts' }).code
+const sample = transformSync(recipeOf('reference/deliveries.md', 'mailCustomer'), { loader: 'ts' }).code
 
 /** Moves the beginning of all failures back, and lets the next event get this answer. */
 async function answerAfter(platform: DrivenPlatform, ms: number, status: number): Promise<void> {

@@ -45,7 +45,7 @@ export const scripts = {
 /** The others, by the reason why they have no scene. */
 export const withoutScene: Record<string, Sample[]> = {
   'it saves no position, and skips what was handled; `customer-recipes.ci.test.ts` runs it': [
-    ['webhooks/recover.md', 'handledIds'],
+    ['reference/recovery.md', 'handledIds'],
   ],
   'the loop is inside a job, whose run has one worker at a time and continues at its last step': [
     ['choosing/migrate-inngest.md', 'for (const page of'],
@@ -67,9 +67,9 @@ export const withoutScene: Record<string, Sample[]> = {
   ],
   'each of its calls can be repeated, and `customer-recipes.ci.test.ts` runs it twice': [
     ['events/schemas.md', 'const today'],
-    ['webhooks/recover.md', "problem: 'any'"],
+    ['reference/recovery.md', "problem: 'any'"],
   ],
-  'each of its calls sets the same types again': [['webhooks/portal.md', 'for (const { id } of webhooks)']],
+  'each of its calls sets the same types again': [['reference/portal.md', 'for (const { id } of webhooks)']],
   'each of its calls has an idempotency key': [['events/providers.md', 'isSignedBySendGrid(']],
   'the loop only reads and prints': [
     ['jobs/progress.md', 'answer.output('],

@@ -1,4 +1,4 @@
-// The times that a reader can work out from docs/webhooks/retries.md. A deploy takes 20 seconds, and an outage an hour.
+// The times that a reader can work out from docs/reference/deliveries.md. A deploy takes 20 seconds, and an outage an hour.
 import { describe, expect, it } from 'vitest'
 import { usePlatform } from '../../../runtime/edge/support/use-platform.ts'
 import { bursts, endpointOf, type Keys } from './generate.ts'
