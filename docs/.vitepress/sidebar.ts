@@ -162,7 +162,7 @@ export const sidebar: Section[] = [
         'Monitor and troubleshoot',
         'logs, alerts, and runs that fail or never start',
       ),
-      page('/jobs/testing', 'Testing', 'test jobs and webhooks with `millrace/testing`'),
+      page('/jobs/testing', 'Testing', 'test jobs with `millrace/testing`'),
     ],
   },
   {
@@ -262,9 +262,13 @@ export const sidebar: Section[] = [
       page(
         '/reference/deliveries',
         'Rules for deliveries',
-        'flawed responses, large redrives and `onAnswer`',
+        'when retries come, other schedules, emails to customers, and receipts',
       ),
-      page('/reference/transactions', 'Rules for transactions', "Drizzle's batch, and calls that wait"),
+      page(
+        '/reference/transactions',
+        'Rules for transactions',
+        "each ORM, idempotency keys, Drizzle's batch, and calls that wait",
+      ),
       page('/reference/retention', 'Rules for retention', 'each kind of data, and what an erasure reaches'),
       page('/reference/postgres', 'Rules for Postgres', 'connections, settings, failovers and lost commits'),
       page('/reference/runs', 'Rules for runs', 'cancellation, endings and fairness'),

@@ -27,12 +27,12 @@ it("each webhook guide has curl samples, which work against the guide's forwarde
     client.stream('events').publish({ type: 'invoice.paid', tenant, key: '7', data: { id: 7 } })
 
   // Receivers don't call the API. The main path shows one way for each task, and leaves curl to the reference.
-  const withoutCurl = /\/(?:verify|for-customers|retries|recover|portal|test)\.md$/
+  const withoutCurl = /\/(?:index|verify|for-customers|retries|recover|portal|test)\.md$/
   const pages = [
     ...pagesWithCode().filter(
       (page) => page.startsWith('docs/webhooks/') && !page.endsWith(guide) && !withoutCurl.test(page),
     ),
-    ...['deliveries', 'recovery', 'portal'].map((name) => `docs/reference/${name}.md`),
+    ...['managing-webhooks', 'deliveries', 'recovery', 'portal'].map((name) => `docs/reference/${name}.md`),
   ]
   for (const page of pages) {
     const samples = blocksOf(page).filter(({ code }) => code.startsWith('curl '))
