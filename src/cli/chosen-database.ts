@@ -64,9 +64,9 @@ export function isNamedByFile({ env, sources }: Io): boolean {
   return given.length > 0 && sources[given[0]!] !== undefined
 }
 
-/** The app's file can have the address that `dev` has printed. That server only runs if a command starts it. */
+/** The app's settings can have the address that `dev` has printed. That server only runs if a command starts it. */
 export function startingEmbedded(settings: Settings, io: Io): Settings {
-  const isEmbedded = isNamedByFile(io) && settings.databaseUrl === savedUrl(resolve(io.cwd, settings.dataDir))
+  const isEmbedded = settings.databaseUrl === savedUrl(resolve(io.cwd, settings.dataDir))
   return isEmbedded ? { ...settings, databaseUrl: null, directUrl: null } : settings
 }
 

@@ -18,7 +18,8 @@ export async function withDatabase(
   applicationName: string,
   work: (opened: OpenedDatabase, settings: Settings) => Promise<void>,
 ): Promise<void> {
-  const settings = startingEmbedded(settingsIn(io), io)
+  // `migrate --deploy` takes the real environment, and must not pass by starting the database for development
+  const settings = isNamedByFile(io) ? startingEmbedded(settingsIn(io), io) : settingsIn(io)
   const style = createStyle(io.stderr, io.env)
   warnOfMistakenSettings(io.env, {
     warn: (_, message) => io.stderr.write(`${style.yellow('warning')} ${printable(message)}\n`),

@@ -232,6 +232,16 @@ describe('millrace dev', () => {
       previousEncryptionKeys: ['earlier'],
     })
   })
+
+  it('starts it also if another loader has put its address into the environment', () => {
+    const chosenFor = (DATABASE_URL: string): string | null => {
+      const io = inFolder({ '.millrace/password': 'pw', '.millrace/port': '6000' }, { DATABASE_URL })
+      return startingEmbedded(settingsIn(forDevelopment(io)), io).databaseUrl
+    }
+    const server = 'postgres://postgres:pw@127.0.0.1:6000'
+    expect(chosenFor(`${server}/millrace`)).toBeNull()
+    expect(chosenFor(`${server}/other`)).toBe(`${server}/other`)
+  })
 })
 
 describe('commands that use a server', () => {
