@@ -110,6 +110,26 @@ it('keys keep what they used, `migrate` lists them, and one that gets nothing is
   expect(await reviewOf(db)).toEqual([])
 })
 
+it("`migrate` sums up many customers' keys, and names the streams that most of them keep", async () => {
+  const { db } = await createPlace()
+  await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
+  await db.drizzle.execute(`insert into millrace.api_keys (id, name, hash, scopes, tenant)
+    select 'k' || n, 'k', n, '{read}', 't' || n from generate_series(100, 199) n;
+    select millrace.publish_event(s, 'a', '1', tenant => 't' || n)
+    from generate_series(100, 159) n, unnest(array['events', 'a' || n]) s`)
+  for (const tenant of ['t158', 't159']) await publish(db, tenant, 'internal')
+  expect(await reviewOf(db, true)).toEqual([
+    expect.stringMatching(
+      /^60 API keys .*: events \(60 keys\), internal \(2 keys\), a100 \(1 key\), .* and 12 more\..*`millrace keys list`/,
+    ),
+    expect.stringMatching(/^40 API keys .* no streams.*: k160, .* and 20 more\..*`millrace keys list`/),
+  ])
+  await migrate(db, { files })
+  const limits = await limitsOf(db)
+  expect(Object.keys(limits)).toHaveLength(100)
+  expect(limits).toMatchObject({ k159: ['read', ['a159', 'events', 'internal']], k199: ['read', []] })
+})
+
 it("a key that the last release creates during the upgrade gets no stream that only other tenants' keys name", async () => {
   const { db } = await createPlace()
   await migrate(db, { files })

@@ -4,7 +4,7 @@ import { textArray } from '../array-literal.ts'
 import type { Executor } from '../port.ts'
 import { runQuery } from '../run.ts'
 import { reviewedAfter } from './review/review.ts'
-import { keyStreamsText, streamsOfTenants, type UnnamedKey } from './review/key-streams.ts'
+import { keyStreamsLines, streamsOfTenants, type UnnamedKey } from './review/key-streams.ts'
 
 interface StoredKey extends UnnamedKey {
   /** An earlier release created it after the upgrade, so the review didn't list it. */
@@ -15,7 +15,7 @@ interface StoredKey extends UnnamedKey {
  * Gives each such key the streams in which its tenant has events or webhooks. A late key only gets those that its tenant's
  * other keys name too, or any keys if there are none. Otherwise, it would bring back a stream that the operator has taken away.
  *
- * @param onReview gets a line for each late key
+ * @param onReview gets the lines about late keys
  */
 export async function nameKeyStreams(db: Executor, onReview?: (text: string) => void): Promise<void> {
   const unnamed = (await mayName(db)) ? await findUnnamed(db) : []
@@ -23,7 +23,7 @@ export async function nameKeyStreams(db: Executor, onReview?: (text: string) => 
     const keys = unnamed.filter((key) => key.isLate === isLate)
     if (keys.length === 0) continue
     const named = await storeStreams(db, keys, await usedStreams(db, keys), isLate)
-    if (isLate) for (const key of named) onReview?.(keyStreamsText(key))
+    if (isLate) for (const line of keyStreamsLines(named)) onReview?.(line)
   }
 }
 

@@ -1,4 +1,8 @@
+import { counted, firstNames } from '../../../../base/errors/text.ts'
 import type { Review } from './review.ts'
+
+const maxKeys = 20
+const maxStreams = 50
 
 /** A tenant's key that an earlier release stored without streams. */
 export interface UnnamedKey {
@@ -28,8 +32,35 @@ export function streamsOfTenants(schema: string): string {
     )`
 }
 
-/** Says which streams a key gets, and how to change that. */
-export function keyStreamsText({ id, name, tenant, streams }: UnnamedKey): string {
+/** Says which streams these keys get, and how to change that. Many are summed up, or they would bury the other findings. */
+export function keyStreamsLines(keys: readonly UnnamedKey[]): string[] {
+  const [keeping, refused] = [keys.filter(({ streams }) => streams), keys.filter(({ streams }) => !streams)]
+  return [
+    ...(keeping.length > maxKeys ? [keepingText(keeping)] : keeping.map(keyText)),
+    ...(refused.length > maxKeys ? [refusedText(refused)] : refused.map(keyText)),
+  ]
+}
+
+const forEachKey =
+  'millrace keys update ID --streams NAME. After the upgrade, `millrace keys list` shows every key with its streams'
+
+/** The streams of the most keys come first, so that customers' own streams don't push out a shared one. */
+function keepingText(keys: readonly UnnamedKey[]): string {
+  const counts = new Map<string, number>()
+  for (const name of keys.flatMap(({ streams }) => streams!.split(',')))
+    counts.set(name, (counts.get(name) ?? 0) + 1)
+  const streams = [...counts]
+    .toSorted(([, a], [, b]) => b - a)
+    .map(([name, count]) => `${name} (${counted(count, 'key')})`)
+  return `${keys.length} API keys with a tenant and no prefix only keep the streams that their tenant uses: ${firstNames(streams, maxStreams)}. If one of them is internal, name the others: ${forEachKey}`
+}
+
+function refusedText(keys: readonly UnnamedKey[]): string {
+  const ids = keys.map(({ id }) => id)
+  return `${keys.length} API keys with a tenant and no prefix get no streams, because their tenant uses none: ${firstNames(ids, maxKeys)}. They are refused on all until you name them: ${forEachKey}`
+}
+
+function keyText({ id, name, tenant, streams }: UnnamedKey): string {
   const key = `the API key "${name}" of the tenant "${tenant}"`
   const command = `millrace keys update ${id} --streams NAME`
   if (!streams) return `${key} gets no streams, and is refused on all until you name them: ${command}`
@@ -47,5 +78,5 @@ export const reviewKeyStreams: Review = async ({ connection, schema }) => {
       select k.*, u.streams from unnamed k left join used u on u.tenant = k.tenant
       order by k.tenant, k.id`,
   )
-  return (rows as unknown as UnnamedKey[]).map(keyStreamsText)
+  return keyStreamsLines(rows as unknown as UnnamedKey[])
 }
