@@ -9,7 +9,9 @@ export const fromDatabase: string =
 /** How to take the list out of an API's response; empty if the value has none. */
 export function toList(value: unknown): string {
   const [name] = listIn(value)
-  return name === undefined ? '' : `. It has its list inside "${name}"${withJq(`.${name}[]`)}`
+  return name === undefined
+    ? ''
+    : `. It has its list inside "${name}"${withJq(`.${name}[]`)}${otherPages(value)}`
 }
 
 /** How to make events of another system's messages or jobs, also inside a response; empty if they have other fields. */
@@ -18,7 +20,17 @@ export function toEvents(value: unknown): string {
   const own = eventOf(value)
   const filter = own ?? eventOf(first)
   if (filter === undefined) return toList(value)
-  return `. It has the fields of another system${withJq(own ?? `.${name}[] | ${filter}`)}`
+  return `. It has the fields of another system${withJq(own ?? `.${name}[] | ${filter}`)}${own ? '' : otherPages(value)}`
+}
+
+/** Converting only the first page would leave out the rest, and nothing would show it. */
+function otherPages(response: unknown): string {
+  const follow = Object.entries(response as object).some(([name, value]) =>
+    name === 'done'
+      ? value === false
+      : value && /^(?:has_?more|next(?:_?(?:cursor|page|token))*)$/i.test(name),
+  )
+  return follow ? '. It says that more pages follow: append them to the file first' : ''
 }
 
 /** Svix's messages; the jobs of pg-boss and BullMQ, and the events of Inngest. */

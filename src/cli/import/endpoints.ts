@@ -6,7 +6,7 @@ import { isObject } from '../../base/json/is-object.ts'
 import { splitUserinfo } from '../../webhooks/sending/basic-auth.ts'
 import type { FieldNames } from './field-names.ts'
 import { readOutpost, readSvix } from './services.ts'
-import { likenessToRow, maybeRow, surelyRow } from './table-or-service.ts'
+import { likenessToRow, maybeRow, orRow, surelyRow } from './table-or-service.ts'
 import { tenantFieldOf, tenantProblem, tenantWarnings } from './tenant.ts'
 
 /** An endpoint of another service or of the company's own table, as a webhook. */
@@ -59,10 +59,15 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
   const likeness = likenessToRow(entry)
   // an earlier release may have imported it, and then it only gets the warning
   if (likeness === 'surely') return { ...failed, problem: surelyRow, warnings: [maybeRow] }
+  const mayBeRow = likeness === 'maybe' || (url === '' && !isOutpost && !('destination' in entry))
+  const failWith = (problem: string): ForeignEndpoint => ({
+    ...failed,
+    problem: mayBeRow ? `${problem}. ${orRow}` : problem,
+  })
   try {
     const { input, problems, warnings, names } = isOutpost ? readOutpost(entry) : readSvix(entry)
     const problem = problems.filter(Boolean).join('; ') || tenantProblem(entry, tenant, allowNoTenant)
-    if (problem) return { ...failed, problem }
+    if (problem) return failWith(problem)
     return {
       ...failed,
       input: { ...input, format: 'raw' },
@@ -77,7 +82,7 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
     }
   } catch (error) {
     if (!isMillraceError(error)) throw error
-    return { ...failed, problem: error.message }
+    return failWith(error.message)
   }
 }
 

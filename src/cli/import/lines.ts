@@ -61,10 +61,19 @@ interface Head extends Columns {
   unnamed: number[]
 }
 
+/** A header has one of our names, or one such as "Webhook URL". A row's status can be `active` or `paused`, too. */
+function isHeader(names: readonly string[]): boolean {
+  if (names.some((name) => name.includes('://'))) return false
+  if (names.some((name) => isField(name) && !/^(?:active|paused)$/i.test(name))) return true
+  return (
+    names.filter(Boolean).length > 2 && names.some((name) => /^[a-z _-]*(?:url|uri|endpoint)$/i.test(name))
+  )
+}
+
 function headOf({ cells, line }: CsvRow, flags: ImportFlags): Head {
   const names = cells.map((cell) => cell?.trim() ?? '')
   // a row of data has secrets, which the message about unknown columns would print
-  if (!names.some(isField) || names.some((name) => name.includes('://')))
+  if (!isHeader(names))
     throw new MillraceError(
       'BAD_REQUEST',
       `line ${line} must be JSON, or name the columns, such as id,url,tenant,secret, with commas, semicolons or tabs between them: remove titles above them. Instead of SQL, HTML or a table that is printed for people, ${fromDatabase}`,

@@ -6,6 +6,9 @@ const advice = 'pass --table for your own table, or rename "tenant" to "app" for
 export const surelyRow = `it looks like a row of a table, and not like an endpoint of Svix or Outpost: ${advice}`
 export const maybeRow = `it is read as an endpoint of Svix, with the format raw, but nothing shows that it is one: ${advice}`
 
+/** Follows the problem of a line that may be a row. */
+export const orRow = 'If the file is from your own table or API, and not from Svix or Outpost, pass --table'
+
 /** Only the services and the guide's scripts write these, or Millrace, whose webhooks have a message of their own. */
 const serviceFields = new Set(
   'app filtertypes channels throttlerate sensitive unchecked appratelimit config ordering'.split(' '),

@@ -12,6 +12,7 @@ const pause = /^(?:is)?(?:disabled|inactive|paused|suspended|deactivated)(?:at|o
 const selection = /^(?:types|(?:event|topic|channel|filter|eventtype|filtertype)s?)$/
 
 const lookalikes: [RegExp, string][] = [
+  [/^(?:endpoint|webhook|hook|subscription|destination)(?:uu)?id$|^uuid$/, 'id'],
   [/secret|signing|token|hmac/, 'secret'],
   [/url|uri|endpoint$|target/, 'url'],
   [/format|^kind$/, 'format'],

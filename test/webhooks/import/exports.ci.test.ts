@@ -201,6 +201,25 @@ it('has no doubts about one row for each type, or ignored columns that say that 
   expect(await dryRun(file, '--ignore', Object.keys(inUse).join())).toMatchObject({ code: 0, err: '' })
 })
 
+const ofOldApi = { id: 'we_1', url, customer_id: 'acme', secret, events: ['a'], enabled: true }
+it.each([{ data: [ofOldApi] }, ofOldApi])("names --table for another API's endpoints: %#", async (value) => {
+  const { code, said } = await cli('events', JSON.stringify(value), '--dry-run')
+  expect([code, said]).toEqual([1, expect.stringContaining('--table')])
+})
+
+it.each([
+  [{ has_more: true }, true],
+  [{ iterator: 'ep_1', done: false }, true],
+  [{ nextCursor: 'abc' }, true],
+  [{ has_more: false, next: null }, false],
+  [{ iterator: 'ep_1', done: true }, false],
+])('says whether more pages follow a response with %j', async (rest, follow) => {
+  for (const flags of [[], ['--table']]) {
+    const { said } = await cli('events', JSON.stringify({ data: [ofOldApi], ...rest }), '--dry-run', ...flags)
+    expect([said.includes('inside "data"'), said.includes('more pages follow')]).toEqual([true, follow])
+  }
+})
+
 const json = ndjson({})
 it.each([
   ['row_to_json through COPY', 'COPY', throughCopy(ndjson({ secret: 'hush"hush' }))],
