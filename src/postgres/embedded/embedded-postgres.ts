@@ -12,7 +12,7 @@ import { obtainPostgres } from './obtain-postgres.ts'
 import { waitForPidLock } from './pid-lock.ts'
 import { placeCluster, postgresIdentity } from './postgres-user.ts'
 import { livePostmaster } from './postmaster.ts'
-import { startServer, stopServer } from './server-process.ts'
+import { startServer, stopServer, stopServerBySignal } from './server-process.ts'
 import { joinUsers } from './users.ts'
 
 /** How to start the embedded Postgres. */
@@ -92,13 +92,14 @@ async function startLocked(options: EmbeddedPostgresOptions): Promise<EmbeddedPo
     log.info({ port: running, dataDir }, 'The embedded Postgres is already running: using it')
   const port = running ?? (await start(await obtain(), password, options))
   const leave = joinUsers(dataDir)
+  const stopAsLast = async (): Promise<void> =>
+    process.platform === 'win32' ? stopServer(await obtain()) : stopServerBySignal(clusterDir)
   let stopped: Promise<void> | undefined
   return {
     url: embeddedUrl(password, port),
     clusterDir,
     attached: running !== undefined,
-    stop: () =>
-      (stopped ??= withStartLock(dataDir, async () => (leave() ? stopServer(await obtain()) : undefined))),
+    stop: () => (stopped ??= withStartLock(dataDir, async () => (leave() ? stopAsLast() : undefined))),
   }
 }
 

@@ -1,11 +1,14 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { open, readFile, rename } from 'node:fs/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Cluster } from './cluster.ts'
 import { program } from './installed-postgres.ts'
 import { clearReusedPid, livePostmaster } from './postmaster.ts'
 import { programOptions, runProgram } from './run-program.ts'
+
+const stopSeconds = 30
 
 /**
  * Starts the server and waits until it accepts connections. Call it only while holding the start lock.
@@ -65,8 +68,24 @@ export async function stopServer({ clusterDir, programs, identity }: Cluster): P
     if ((await livePostmaster(clusterDir)) === undefined) return
     await runProgram(
       program(programs, 'pg_ctl'),
-      ['-D', clusterDir, '-m', mode, '-t', '30', 'stop'],
+      ['-D', clusterDir, '-m', mode, '-t', String(stopSeconds), 'stop'],
       identity,
     )
+  }
+}
+
+/** Does what {@link stopServer} does, without any program of Postgres. It sends the signals of `pg_ctl`, which Windows lacks. */
+export async function stopServerBySignal(clusterDir: string): Promise<void> {
+  for (const signal of ['SIGINT', 'SIGQUIT']) {
+    const server = await livePostmaster(clusterDir)
+    if (server === undefined) return
+    try {
+      process.kill(server.pid, signal)
+    } catch {
+      // it has just ended, or belongs to another user
+      return
+    }
+    const deadline = performance.now() + stopSeconds * 1000
+    while (performance.now() < deadline && (await livePostmaster(clusterDir)) !== undefined) await delay(50)
   }
 }

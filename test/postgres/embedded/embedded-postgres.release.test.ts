@@ -200,15 +200,21 @@ describe('several starts on one folder', () => {
     },
   )
 
-  it('need no programs to attach, and to leave before the last', async () => {
+  it('need no programs to attach, to leave, and to stop the server', async () => {
     const folder = await usedFolder()
     const owner = await start(folder)
     const bin = newFolder(0o777)
     writeFileSync(join(bin, 'postgres'), '#!/bin/sh\ntouch "$0.asked"\n', { mode: 0o755 })
     vi.stubEnv('PATH', `${bin}:${process.env.PATH}`)
     await (await start(folder)).stop()
-    expect(existsSync(join(bin, 'postgres.asked'))).toBe(false)
+    const last = await start(folder)
     await owner.stop()
+    const session = new pg.Client({ connectionString: last.url }).on('error', () => {})
+    await session.connect()
+    await last.stop()
+    expect(existsSync(join(bin, 'postgres.asked'))).toBe(false)
+    expect(await readPostmaster(last.clusterDir)).toBeUndefined()
+    expect(readFileSync(join(folder, 'server.log'), 'utf8')).toMatch(/fast shutdown.*system is shut down/s)
   })
 
   it('attach to the server of a process that was killed', async () => {
