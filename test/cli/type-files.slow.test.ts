@@ -238,6 +238,73 @@ it.each<[string, object, object]>([
   expect(await verdicts(applied, 'hook', [null, { petType: 'Cat' }, {}])).toEqual([true, true, false])
 })
 
+const nestedPets = {
+  Pet: { type: 'object' },
+  Cat: having('c', pets.Cat),
+  Dog: having('d', pets.Dog),
+  Fish: having('f', { required: ['fins'] }),
+  U: { oneOf: catOrDog, ...byPetType() },
+}
+const unionOrFish = (mapping?: object) => ({ oneOf: [ref('U'), ref('Fish')], ...byPetType(mapping) })
+
+it.each<[string, object | undefined, object]>([
+  ['no mapping', undefined, {}],
+  ['a mapping to the leaves', { c: 'Cat', d: 'Dog', f: 'Fish' }, {}],
+  ['half a mapping to the leaves', { c: 'Cat' }, {}],
+  ['a mapping to the inner union', { c: 'U', d: 'U' }, {}],
+  ['no inner discriminator', undefined, { U: { oneOf: catOrDog } }],
+  ['an inner mapping', undefined, { ...pets, U: { oneOf: catOrDog, ...byPetType({ c: 'Cat', d: 'Dog' }) } }],
+  ['three levels', { c: 'Cat' }, { U: { oneOf: [ref('V')], ...byPetType() }, V: nestedPets.U }],
+])('follows a discriminator through nested unions with %s', async (_, mapping, schemas) => {
+  const applied = await apply(openApi(unionOrFish(mapping), { ...nestedPets, ...schemas }))
+  expect(applied.code, applied.err).toBe(0)
+  const all = ['c', 'd', 'f', 'U'].map((petType) => ({ petType, lives: 9, bark: 'loud', fins: 2 }))
+  expect(await verdicts(applied, 'hook', all)).toEqual([true, true, true, false])
+  const broken = ['c', 'd', 'f'].map((petType) => ({ petType, lives: 'nine' }))
+  expect(await verdicts(applied, 'hook', broken)).toEqual([false, false, false])
+})
+
+it('takes each envelope of nested unions for a type', async () => {
+  const envelope = (type: string) => ({ properties: { type: { const: type }, data: { const: type } } })
+  const union = (...names: string[]) => ({ oneOf: names.map(ref), discriminator: { propertyName: 'type' } })
+  const schemas = { U: union('A', 'B'), V: union('C'), A: envelope('a'), B: envelope('b'), C: envelope('c') }
+  for (const body of [union('U', 'C'), union('U', 'V')]) {
+    const { types, err } = await apply(openApi(body, schemas))
+    expect(types, err).toMatchObject(['a', 'b', 'c'].map((type) => ({ type, schema: { const: type } })))
+  }
+})
+
+it("follows a reference into an alternative of a discriminator's union", async () => {
+  const inline = [
+    { properties: { petType: { const: 'c' }, id: { type: 'integer' } } },
+    { properties: { petType: { const: 'd' }, id: ref('R/oneOf/0/properties/id'), friend: ref('R') } },
+  ]
+  const applied = await apply(openApi(ref('R'), { R: { oneOf: inline, ...byPetType() } }))
+  expect(applied.code, applied.err).toBe(0)
+  const values = [{ id: 1, friend: { petType: 'c' } }, { id: 'one' }, { friend: {} }]
+  const dogs = values.map((one) => ({ petType: 'd', ...one }))
+  expect(await verdicts(applied, 'hook', dogs)).toEqual([true, false, false])
+})
+
+it("takes a child with one value that repeats its parent's discriminator for no parent", async () => {
+  const Cat = { ...nestedPets.Cat, ...byPetType({ c: 'Cat', d: 'Dog' }) }
+  const cats = [{ petType: 'c' }, { petType: 'd' }, { petType: 'c', lives: 'nine' }]
+  for (const [body, values] of [
+    [ref('Cat'), cats],
+    [{ items: ref('Cat') }, cats.map((one) => [one])],
+  ] as const) {
+    const applied = await apply(openApi(body, { ...petsWithParent, Cat }))
+    expect(applied.code, applied.err).toBe(0)
+    expect(await verdicts(applied, 'hook', values)).toEqual([true, false, false])
+  }
+})
+
+it('lists a description on one line', async () => {
+  const { stream } = await apply({ type: 'a', description: 'First.\r\n\nSecond.\u001b\n' })
+  const { out } = await run(['types', 'list', stream], { env: envOf({ url, rootKey }) })
+  expect(out).toMatch(/ First\. Second\.\\u001b *\n$/)
+})
+
 it('takes a child or null for no union', async () => {
   const applied = await apply(openApi({ anyOf: [ref('Cat'), { type: 'null' }] }, petsWithParent))
   expect(await verdicts(applied, 'hook', [null, { petType: 'Lion' }, {}])).toEqual([true, true, false])
@@ -367,6 +434,12 @@ it.each<[string, unknown]>([
   ['the discriminator petType has no alternatives', openApi({ items: ref('Pet') }, petsWithParent)],
   ['has no value for an alternative without', openApi({ oneOf: [order], ...byPetType() })],
   ['maps p to Pet, which is not in', openApi({ oneOf: catOrDog, ...byPetType({ p: 'Pet' }) }, pets)],
+  ['maps d to Cat, which', openApi(unionOrFish({ d: 'Cat' }), nestedPets)],
+  [
+    'has no value for',
+    openApi(ref('R'), { ...nestedPets, R: unionOrFish(), U: { oneOf: [ref('R')], ...byPetType() } }),
+  ],
+  ['has no alternatives', openApi(ref('Pet'), { ...pets, Pet: having('c', byPetType({ c: 'Cat' })) })],
   ['several alternatives for Dog', openApi({ oneOf: catOrDog, ...byPetType({ Dog: 'Cat' }) }, pets)],
   ['its own alternative Cat', openApi(ref('Pet'), { ...pets, Pet: { oneOf: catOrDog, ...byPetType() } })],
   [

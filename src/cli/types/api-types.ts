@@ -3,7 +3,17 @@ import type { EventTypeFields, JsonSchema } from '../../base/api/event-type.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { firstNames } from '../../base/errors/text.ts'
 import { unionOf, withoutDiscriminators } from './discriminators.ts'
-import { chainOf, fieldOf, ownSchema, partOf, partsOf, resolved, valuesOf, type Part } from './references.ts'
+import {
+  chainOf,
+  fieldOf,
+  listedIn,
+  ownSchema,
+  partOf,
+  partsOf,
+  resolved,
+  valuesOf,
+  type Part,
+} from './references.ts'
 
 /** What `--body` says about the bodies of a document. */
 export type BodyKind = 'data' | 'envelope'
@@ -98,8 +108,9 @@ function messagesOf(document: Part): Message[] {
 /** The catalogue describes an event's data, and a body can be that or an envelope around it. It can also stand for several types. */
 function typesOf(document: Part, message: Message, kind: BodyKind | undefined): ForeignType[] {
   const shared = partsOf(document, message.schema)
-  const choices = shared.flatMap(({ oneOf, anyOf }) => oneOf ?? anyOf ?? [])
-  const isSplit = choices.some((one) => fieldOf(partsOf(document, one), 'data').length > 0)
+  const choices = new Set(listedIn(shared))
+  for (const one of choices) for (const inner of listedIn(partsOf(document, one))) choices.add(inner)
+  const isSplit = [...choices].some((one) => fieldOf(partsOf(document, one), 'data').length > 0)
   const bodies = isSplit ? alternativesOf(document, shared) : [shared]
   const fields = new Set(bodies.flat().flatMap(({ properties }) => Object.keys(partOf(properties))))
   const isStandard = fields.has('type') && [...fields].every((name) => envelopeFields.has(name))
@@ -140,16 +151,24 @@ function typesOf(document: Part, message: Message, kind: BodyKind | undefined): 
   })
 }
 
-/** The bodies that the alternatives stand for. A discriminator narrows its property in each of them. */
-function alternativesOf(document: Part, shared: Part[]): Part[][] {
-  return shared.flatMap((part) => {
+/**
+ * The bodies that the alternatives stand for. A discriminator narrows its property in each of them.
+ *
+ * @param unions those of the shared parts whose alternatives are meant
+ */
+function alternativesOf(document: Part, shared: Part[], unions = shared): Part[][] {
+  function bodiesOf(schema: unknown, narrowing: Part[]): Part[][] {
+    const parts = partsOf(document, schema)
+    const body = [...narrowing, ...parts, ...shared]
+    const own = parts.filter((one) => !shared.includes(one))
+    const inner = fieldOf(parts, 'data').length > 0 ? [] : alternativesOf(document, body, own)
+    return inner.some((one) => fieldOf(one, 'data').length > fieldOf(body, 'data').length) ? inner : [body]
+  }
+  return unions.flatMap((part) => {
     const union = unionOf(document, part)
-    if (union === undefined)
-      return [part.oneOf ?? part.anyOf ?? []].flat().map((one) => [...partsOf(document, one), ...shared])
-    return union.choices.map(({ schema, values }) => [
-      { properties: { [union.property]: { enum: values } } },
-      ...partsOf(document, schema),
-      ...shared,
-    ])
+    if (union === undefined) return listedIn([part]).flatMap((one) => bodiesOf(one, []))
+    return union.choices.flatMap(({ schema, values }) =>
+      bodiesOf(schema, [{ properties: { [union.property]: { enum: values } } }]),
+    )
   })
 }

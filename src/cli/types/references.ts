@@ -61,6 +61,11 @@ export function fieldOf(parts: Part[], name: string): unknown[] {
   return parts.flatMap(({ properties }) => partOf(properties)[name] ?? [])
 }
 
+/** The alternatives in the `oneOf` or `anyOf` of these schemas. */
+export function listedIn(parts: Part[]): unknown[] {
+  return parts.flatMap(({ oneOf, anyOf }) => oneOf ?? anyOf ?? [])
+}
+
 /** The values that schemas allow for a field; undefined: any. A shared part may list more than a schema's own. */
 export function valuesOf(document: unknown, parts: Part[], name: string): unknown[] | undefined {
   return fieldOf(parts, name)
@@ -83,9 +88,14 @@ export function ownSchema(
   const root = targetOf(document, given)
   const taken = new Set(Object.keys(partOf(root.$defs)))
   const names = new Map<unknown, string>()
+  const prepared = prepare(root, true)
+  const isRespelled = JSON.stringify(prepared) !== JSON.stringify(root)
   function moved(reference: string): string {
     const [way, segments] = [wayOf(document, reference), reference.split('/')]
-    if (way.includes(root)) return ['#', ...segments.slice(way.indexOf(root) + 1)].join('/')
+    const inRoot = segments.slice(way.indexOf(root) + 1)
+    // `prepare` may have wrapped the alternatives, so a target in one of them is copied, too
+    const isDisplaced = isRespelled && inRoot.some((one) => one === 'oneOf' || one === 'anyOf')
+    if (way.includes(root) && !isDisplaced) return ['#', ...inRoot].join('/')
     let name = segments.at(-1)!.replaceAll(/[^\w.-]/g, '_')
     while (taken.has(name)) name += '_'
     if (!names.has(way.at(-1))) names.set(way.at(-1), name)
@@ -96,7 +106,7 @@ export function ownSchema(
     mapSchema(schema as Part, (one) =>
       modern(typeof one.$ref === 'string' && !isAnchor(one.$ref) ? { ...one, $ref: moved(one.$ref) } : one),
     )
-  const own = copy(prepare(root, true))
+  const own = copy(prepared)
   const $defs = new Map(Object.entries(partOf(own.$defs)))
   // the loop adds to this map
   for (const [target, name] of names)

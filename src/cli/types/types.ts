@@ -44,7 +44,7 @@ export function addTypes(program: Command, cli: Cli): void {
         cell(type) + (deprecated ? style.yellow(' (deprecated)') : ''),
         cell(version),
         schema === null ? '–' : onMismatch === 'refuse' ? 'refused' : 'reported',
-        cell(description),
+        cell(description.replace(/\s+/g, ' ').trim()),
       ],
       none: 'The stream has no event types. To add one, see `millrace types --help`.',
     }),
