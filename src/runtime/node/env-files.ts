@@ -63,6 +63,11 @@ export function withEnvFiles(real: Variables, folder: string, warn: (line: strin
       if (!ownName.test(name) || found.env[name] !== undefined || leftOut.includes(name)) continue
       found.env[name] = file === '.dev.vars' ? value : expand(value, all, real, [name])
       found.sources[name] = file
+      // no refusal, because secrets may have been encrypted with a key that was read like this
+      if (found.env[name].includes('\ufffd'))
+        warn(
+          `${file}: ${name} is not UTF-8, but perhaps Windows-1252, so some of its characters are lost. Saving the file as UTF-8 changes the value`,
+        )
       const isReplaced = ![value, value.replaceAll('\\$', '$')].includes(found.env[name])
       if (isReplaced && text.includes(`${name}='${value}'`))
         warn(

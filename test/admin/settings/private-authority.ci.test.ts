@@ -3,6 +3,7 @@ import { sql } from 'drizzle-orm'
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { defineApp } from '../../../src/app/entries/node-app.ts'
+import { connectionAdvice } from '../../../src/postgres/db/address/connection-advice.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { createPostgresJsDb } from '../../../src/postgres/db/drivers/postgres-js.ts'
 import { createWorkerdPostgresDb } from '../../../src/postgres/db/drivers/workerd-postgres.ts'
@@ -15,6 +16,10 @@ import { behindTls } from '../../support/behind-tls.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { folderWith, type Files } from '../../support/folder-with.ts'
 import { createAuthority, hasOpenssl, type Certificate } from '../../webhooks/support/certificates.ts'
+
+it("names a file's encoding as a cause, because Node ignores a certificate in UTF-16", () => {
+  expect(connectionAdvice({ code: 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' })).toContain('not PEM in UTF-8')
+})
 
 describe.runIf(hasOpenssl)('a private authority as text', () => {
   let database: TestDatabase

@@ -90,6 +90,14 @@ describe('.env files', () => {
     expect(said).toEqual([expect.stringMatching(/^.env: a variable in MILLRACE_KEY is replaced despite/)])
   })
 
+  it('name a setting whose value is not UTF-8, and mind no such comment or other variable', () => {
+    const text = `# Café\nSHOP=Café\nMILLRACE_SLEEP=1 # é\nMILLRACE_KEY=café${key}`
+    expect(inFolder({ '.env': Buffer.from(text, 'latin1') }).said).toEqual([
+      expect.stringMatching(/^.env: MILLRACE_KEY is not UTF-8/),
+    ])
+    expect(inFolder({ '.env': text }).said).toEqual([])
+  })
+
   it("mind no # in another variable's value", () => {
     const { env, said } = inFolder({
       '.env': 'MILLRACE_SLEEP=1\nPW="a1#b"\nMILLRACE_URL=https://a.test\nHELP=https://a.test#ask@a.test',

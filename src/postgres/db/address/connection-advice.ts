@@ -1,5 +1,5 @@
 const unknownAuthority =
-  "the certificate is from a private authority, as on Supabase and RDS: download that authority's certificate, and put its text into MILLRACE_DATABASE_CA, or into `ca` if you create the driver. If you have, it is another authority's; for a public one, add sslrootcert=system to the address"
+  "the certificate is from a private authority, as on Supabase and RDS: download that authority's certificate, and put its text into MILLRACE_DATABASE_CA, or into `ca` if you create the driver. If you have, it is another authority's, or the file in sslrootcert is not PEM in UTF-8. For a public authority, add sslrootcert=system to the address"
 
 /** Patterns of code and message. `pg` and workerd give most of these errors no code, so only advice depends on them. */
 const advice: readonly [RegExp, string][] = [
