@@ -65,6 +65,8 @@ interface Head extends Columns {
 function isHeader(names: readonly string[]): boolean {
   if (names.some((name) => name.includes('://'))) return false
   if (names.some((name) => isField(name) && !/^(?:active|paused)$/i.test(name))) return true
+  // a row can have a description such as "Billing endpoint", but its address or secret has a dot, a slash or a digit
+  if (names.some((name) => /[./\d]/.test(name))) return false
   return (
     names.filter(Boolean).length > 2 && names.some((name) => /^[a-z _-]*(?:url|uri|endpoint)$/i.test(name))
   )

@@ -205,6 +205,7 @@ it.each([
   ['--ignore: endpoint_id', 'id,url,tenant,endpoint_id'],
   ['remove titles', 'Webhook URL,,\nid,url,tenant'],
   ['name the columns', `1,a.example/url,acme,${secret},active`],
+  ['name the columns', `1,a.example/hook,acme,${secret},Billing endpoint`],
   ['--ignore: note', 'id,url,tenant,event_types,note'],
   ['no column "tenant"', 'id,url'],
   ['no column "id"', 'url,tenant'],
