@@ -89,7 +89,7 @@ const webhooks: Page = {
   file: 'webhooks.md',
   title: 'Webhooks reference',
   intro:
-    "The calls and options of `app.store.webhooks`, and of the portal, tenants and receivers. For an introduction, see [Send webhooks](../webhooks/index.md). A call that takes a webhook's `id` throws `NOT_FOUND` if there is no such webhook.",
+    "The calls and options of `app.store.webhooks`, and of the portal, tenants and receivers. For an introduction, see [Register an endpoint](../webhooks/index.md). A call that takes a webhook's `id` throws `NOT_FOUND` if there is no such webhook.",
   program: [
     ...app,
     "import { hours } from 'millrace/app'",
@@ -100,7 +100,7 @@ const webhooks: Page = {
     {
       title: 'Create a webhook',
       intro:
-        'A webhook has the same fields in your app, over HTTP and on the command line. The guides explain [retries and order](../webhooks/retries.md), [formats](../webhooks/formats.md), [signatures](../webhooks/verify.md) and [credentials](../webhooks/authentication.md).',
+        'A webhook has the same fields in your app, over HTTP and on the command line. Other pages explain [retries and order](../webhooks/retries.md), [formats](../webhooks/formats.md), [signatures](../reference/signatures.md) and [credentials](../webhooks/authentication.md).',
       entries: of('webhooks', 'create import'),
     },
     { title: 'List webhooks', entries: [...of('webhooks', 'list get'), 'Status of a webhook'] },
