@@ -274,6 +274,17 @@ it('takes each envelope of nested unions for a type', async () => {
   }
 })
 
+it('takes nested alternatives that only refine the shared data for one type', async () => {
+  const needing = (name: string) => ({ properties: { data: { required: [name] } } })
+  const named = (type: string) => ({ properties: { type: { const: type } } })
+  const oneOf = [
+    { ...named('a'), oneOf: [needing('x'), needing('y')] },
+    { allOf: [named('b'), needing('z')] },
+  ]
+  const { types, err } = await apply(openApi({ properties: { data: { type: 'object' } }, oneOf }))
+  expect(types, err).toMatchObject([{ type: 'a', schema: { type: 'object' } }, { type: 'b' }])
+})
+
 it("follows a reference into an alternative of a discriminator's union", async () => {
   const inline = [
     { properties: { petType: { const: 'c' }, id: { type: 'integer' } } },

@@ -162,6 +162,9 @@ function alternativesOf(document: Part, shared: Part[], unions = shared): Part[]
     const body = [...narrowing, ...parts, ...shared]
     const own = parts.filter((one) => !shared.includes(one))
     const inner = fieldOf(parts, 'data').length > 0 ? [] : alternativesOf(document, body, own)
+    const types = inner.flatMap((one) => valuesOf(document, one, 'type') ?? [null])
+    // alternatives with the same type only refine the shared `data`, and would name that type twice
+    if (fieldOf(body, 'data').length > 0 && new Set(types).size < types.length) return [body]
     return inner.some((one) => fieldOf(one, 'data').length > fieldOf(body, 'data').length) ? inner : [body]
   }
   return unions.flatMap((part) => {
