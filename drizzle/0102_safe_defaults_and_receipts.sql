@@ -1,0 +1,228 @@
+-- Compatible with processes that know 0097_older_grants.
+-- Folded from 0104_keep_unread_by_default_rows.
+-- Earlier releases stored `keepUnread: false` by themselves. It only remains a deadline where an app's code declares it.
+UPDATE "millrace"."streams" s SET drops_unread = true
+  WHERE NOT s.keep_unread AND s.name IN (
+    SELECT pg_catalog.jsonb_path_query(d.declarations, '$.streams[*] ? (@.retention.keepUnread == false)') ->> 'name'
+      FROM "millrace"."deployments" d WHERE d.state = 'current');
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/recover_webhook.sql
+-- The next release runs: DROP FUNCTION "millrace"."recover_webhook";
+--> statement-breakpoint
+-- Without drizzle/functions/runs/find_run.sql
+-- The next release runs: DROP FUNCTION "millrace"."find_run";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/route_to_jobs.sql
+-- The next release runs: DROP FUNCTION "millrace"."route_to_jobs";
+--> statement-breakpoint
+-- Without drizzle/functions/readers/owed_events_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."owed_events_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/keep_requests_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."keep_requests_2";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/suspend_tenant_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."suspend_tenant_2";
+--> statement-breakpoint
+-- Without drizzle/functions/base/storable_json_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."storable_json_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/claim_webhooks_for_news_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."claim_webhooks_for_news_2";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/find_work_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."find_work_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/flush_outcomes_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."flush_outcomes_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/wake_for_formats_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."wake_for_formats_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/fill_backlog.sql
+-- The next release runs: DROP FUNCTION "millrace"."fill_backlog";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/route_to_jobs_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."route_to_jobs_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/first_pages_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."first_pages_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/claim_backlog_3.sql
+-- The next release runs: DROP FUNCTION "millrace"."claim_backlog_3";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/claim_webhooks_and_events_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."claim_webhooks_and_events_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/end_single_tries_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."end_single_tries_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/units_to_promote_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."units_to_promote_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/plan_tries_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."plan_tries_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/follow_recoveries_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."follow_recoveries_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/write_webhooks_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."write_webhooks_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/audit_webhooks_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."audit_webhooks_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/fill_backlog_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."fill_backlog_2";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/known_formats_2.sql
+-- The next release runs: DROP FUNCTION "millrace"."known_formats_2";
+--> statement-breakpoint
+-- Without drizzle/functions/skip_unwanted.sql
+-- The next release runs: DROP FUNCTION "millrace"."skip_unwanted";
+--> statement-breakpoint
+-- Without drizzle/functions/offer_page.sql
+-- The next release runs: DROP FUNCTION "millrace"."offer_page";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/start_chosen.sql
+-- The next release runs: DROP FUNCTION "millrace"."start_chosen";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/waiting_events.sql
+-- The next release runs: DROP FUNCTION "millrace"."waiting_events";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/settle_early.sql
+-- The next release runs: DROP FUNCTION "millrace"."settle_early";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/release_early.sql
+-- The next release runs: DROP FUNCTION "millrace"."release_early";
+--> statement-breakpoint
+-- Without drizzle/functions/wanted_events.sql
+-- The next release runs: DROP FUNCTION "millrace"."wanted_events";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/move_trigger.sql
+-- The next release runs: DROP FUNCTION "millrace"."move_trigger";
+--> statement-breakpoint
+-- Without drizzle/functions/jobs/resend_run.sql
+-- The next release runs: DROP FUNCTION "millrace"."resend_run";
+--> statement-breakpoint
+-- The next release runs: DROP TRIGGER IF EXISTS refuse_elsewhere ON "millrace"."events";
+--> statement-breakpoint
+-- The next release runs: DROP TABLE "millrace"."placements" CASCADE;
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."installation" DROP COLUMN "database_name";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."installation" DROP COLUMN "home";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."installation" DROP COLUMN "shared_stamp";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."installation" DROP COLUMN "placement_change";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."receipts" DROP COLUMN "moves";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."tenants" DROP COLUMN "erases_runs";
+--> statement-breakpoint
+-- The next release runs: DROP SEQUENCE "millrace"."offset_range";
+--> statement-breakpoint
+-- The next release runs: DROP SEQUENCE "millrace"."placement_change";
+--> statement-breakpoint
+-- Without drizzle/functions/begin_departure.sql
+-- The next release runs: DROP FUNCTION "millrace"."begin_departure";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/begin_erasure.sql
+-- The next release runs: DROP FUNCTION "millrace"."begin_erasure";
+--> statement-breakpoint
+-- Without drizzle/functions/end_departure.sql
+-- The next release runs: DROP FUNCTION "millrace"."end_departure";
+--> statement-breakpoint
+-- Without drizzle/functions/export_shared.sql
+-- The next release runs: DROP FUNCTION "millrace"."export_shared";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/export_tenant.sql
+-- The next release runs: DROP FUNCTION "millrace"."export_tenant";
+--> statement-breakpoint
+-- Without drizzle/functions/hold_shared.sql
+-- The next release runs: DROP FUNCTION "millrace"."hold_shared";
+--> statement-breakpoint
+-- Without drizzle/functions/hold_tenant.sql
+-- The next release runs: DROP FUNCTION "millrace"."hold_tenant";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/import_events.sql
+-- The next release runs: DROP FUNCTION "millrace"."import_events";
+--> statement-breakpoint
+-- Without drizzle/functions/import_shared.sql
+-- The next release runs: DROP FUNCTION "millrace"."import_shared";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/import_tenant.sql
+-- The next release runs: DROP FUNCTION "millrace"."import_tenant";
+--> statement-breakpoint
+-- Without drizzle/functions/join_installation.sql
+-- The next release runs: DROP FUNCTION "millrace"."join_installation";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/settle_tenant.sql
+-- The next release runs: DROP FUNCTION "millrace"."settle_tenant";
+--> statement-breakpoint
+-- Without drizzle/functions/hold_resident.sql
+-- The next release runs: DROP FUNCTION "millrace"."hold_resident";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/trim_copy.sql
+-- The next release runs: DROP FUNCTION "millrace"."trim_copy";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/lend_from_stream.sql
+-- The next release runs: DROP FUNCTION "millrace"."lend_from_stream";
+--> statement-breakpoint
+-- Without drizzle/functions/leases_of.sql
+-- The next release runs: DROP FUNCTION "millrace"."leases_of";
+--> statement-breakpoint
+-- Without drizzle/functions/stamp_of.sql
+-- The next release runs: DROP FUNCTION "millrace"."stamp_of";
+--> statement-breakpoint
+-- Without drizzle/functions/tenants/shared_columns.sql
+-- The next release runs: DROP FUNCTION "millrace"."shared_columns";
+--> statement-breakpoint
+-- Without drizzle/functions/base/refuse_elsewhere.sql
+-- The next release runs: DROP FUNCTION "millrace"."refuse_elsewhere";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/lend_to_next.sql
+-- The next release runs: DROP FUNCTION "millrace"."lend_to_next";
+--> statement-breakpoint
+-- Without drizzle/functions/assert_resident.sql
+-- The next release runs: DROP FUNCTION "millrace"."assert_resident";
+--> statement-breakpoint
+-- Without drizzle/functions/shared_trouble.sql
+-- The next release runs: DROP FUNCTION "millrace"."shared_trouble";
+--> statement-breakpoint
+-- Without drizzle/functions/events/first_offsets.sql
+-- The next release runs: DROP FUNCTION "millrace"."first_offsets";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."jobs" DROP COLUMN "expects_worker";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."webhooks" DROP COLUMN "is_slowed_for_backlog";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."webhooks" DROP COLUMN "backlog_resumes_at";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."webhooks" DROP COLUMN "futile_rounds";
+--> statement-breakpoint
+-- Without drizzle/functions/readers/trim_events.sql
+-- The next release runs: DROP FUNCTION "millrace"."trim_events";
+--> statement-breakpoint
+-- Without drizzle/functions/ack_and_lease.sql
+-- The next release runs: DROP FUNCTION "millrace"."ack_and_lease";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/load_deliveries.sql
+-- The next release runs: DROP FUNCTION "millrace"."load_deliveries";
+--> statement-breakpoint
+-- Without drizzle/functions/expect_workers.sql
+-- The next release runs: DROP FUNCTION "millrace"."expect_workers";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/write_deliveries.sql
+-- The next release runs: DROP FUNCTION "millrace"."write_deliveries";
+--> statement-breakpoint
+-- Without drizzle/functions/webhooks/log_successes.sql
+-- The next release runs: DROP FUNCTION "millrace"."log_successes";
+--> statement-breakpoint
+-- Without drizzle/functions/queues/lease_messages.sql
+-- The next release runs: DROP FUNCTION "millrace"."lease_messages";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."installation" DROP COLUMN "gap_at";
+--> statement-breakpoint
+-- The next release runs: ALTER TABLE "millrace"."sources" DROP COLUMN "type_version";
