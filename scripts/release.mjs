@@ -38,7 +38,7 @@ const problems = [
     spawnSync('git', ['merge-base', '--is-ancestor', 'HEAD', 'refs/remotes/origin/main']).status !== 0 &&
     'This commit is not on main. Push it to main first, and then its tag.',
   !released.test(readFileSync('CHANGELOG.md', 'utf8')) &&
-    `CHANGELOG.md has no date for ${manifest.version}. Replace "Unreleased" with "${manifest.version} (YYYY-MM-DD)".`,
+    `CHANGELOG.md has no date for ${manifest.version}. Its heading has to be "${manifest.version} (YYYY-MM-DD)".`,
   execFileSync('git', ['status', '--porcelain']).length > 0 &&
     'There are uncommitted changes. Commit them first.',
   lastHunt.source !== source && 'The source has changed since the last hunt. Run `.ci/run hunt`, and commit.',

@@ -1,2 +1,2 @@
 /** The version in package.json, for code that can't read files. */
-export const version = '0.9.0'
+export const version = '0.10.0'
