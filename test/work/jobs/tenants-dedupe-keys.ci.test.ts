@@ -1,6 +1,6 @@
 // Each tenant has its own dedupe keys, idempotency keys and names of schedules.
 import pg from 'pg'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { createClient } from '../../../src/client/client.ts'
@@ -9,23 +9,29 @@ import { call, rootKey, useApps } from '../../app/support/apps.ts'
 import { uniqueName } from '../steps/support/app-hosts.ts'
 
 const apps = useApps()
+/** A new session would have to plan each function again. */
+let pool: pg.Pool
+beforeAll(() => void (pool = new pg.Pool({ connectionString: apps.url() })))
+afterAll(() => pool.end())
 const dedupeKey = 'january'
 const conflict = { code: 'CONFLICT', message: expect.stringContaining('several tenants') }
 
 async function query(text: string, values: unknown[] = []) {
-  return inTransaction(async (tx) => (await tx.query(text, values)).rows)
+  return (await pool.query(text, values)).rows
 }
 
-async function inTransaction<T>(work: (tx: pg.Client) => Promise<T>): Promise<T> {
-  const client = new pg.Client(apps.url())
-  await client.connect()
+async function inTransaction<T>(work: (tx: pg.PoolClient) => Promise<T>): Promise<T> {
+  const client = await pool.connect()
   try {
     await client.query('begin')
     const result = await work(client)
     await client.query('commit')
     return result
+  } catch (error) {
+    await client.query('rollback')
+    throw error
   } finally {
-    await client.end()
+    client.release()
   }
 }
 
