@@ -1,5 +1,5 @@
 // Old code is still running while a newer deployment writes what only it knows.
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { z } from 'zod'
 import {
   defineApp,
@@ -15,6 +15,7 @@ import type { Declare } from '../runtime/edge/support/driven-app.ts'
 import type { DrivenPlatform, PlatformOptions } from '../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../runtime/edge/support/use-platform.ts'
 import { webhookIn } from '../webhooks/own-formats/support/deploys.ts'
+import { describeInTurns } from '../support/taking-turns.ts'
 
 const start = usePlatform()
 const minuteMs = 60_000
@@ -43,10 +44,12 @@ function textsAt({ endpoints }: DrivenPlatform, name: string): string[] {
   return endpoints.at(name).map(({ body }) => /made|paid|note/.exec(body)![0])
 }
 
-describe.each<[string, PlatformOptions]>([
+const ways: [string, PlatformOptions][] = [
   ['a started app', { forwarders: 1 }],
   ['drains', { queue: {} }],
-])('in %s', (_, options) => {
+]
+
+describeInTurns(ways, 'in %s', ([_, options], it) => {
   /** Runs the old code. `deploy` replaces it. */
   async function startWith(old: Declare) {
     let declare = old

@@ -1,6 +1,7 @@
 // Two customers and the operator, through every call and route, with every way to get the tenant wrong.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { rootKey } from '../../app/support/apps.ts'
+import { extent } from '../../support/extent.ts'
 import { callCases, handlesOf, marksOfRuns, tenantlessCalls } from './support/calls.ts'
 import { everything, forms, january, type Given, type Kind } from './support/cases.ts'
 import { allRoutes, pathsOf, placeOfTenant, requestOf, routeCases } from './support/routes.ts'
@@ -149,8 +150,11 @@ describe.each<[string, () => Promise<string>]>([
   it("gets nothing of the others' by naming another tenant, or none", async () => {
     const waiting = await shop.sendWaiting()
     const before = await shop.stateOfOthers()
+    const foreign = { tenant: 'globex' }
+    // a key reaches the most routes, so the short form tries the malformed tenants with that
+    const few = kind === 'a key with streams' ? forms : { missing: forms.missing }
     for (const name of Object.keys(routeCases))
-      for (const [form, fields] of Object.entries({ ...forms, foreign: { tenant: 'globex' } }))
+      for (const [form, fields] of Object.entries({ ...extent(few, forms), foreign }))
         for (const stream of ['orders', 'internal']) {
           const request = requestOf(name, shop, { fields, waiting, data: mark('acme') }, stream)
           const { text } = await shop.request(credential, ...request)

@@ -73,7 +73,7 @@ const findOldRows = `
   union all select 'run' from millrace.runs r join millrace.queues q on q.id = r.queue_id
     where q.name = 'troubled-job' and r.ended_at < now() - interval '62 seconds'`
 
-for (const way of Object.keys(ways))
+for (const way of extent(['a started app'], Object.keys(ways)))
   test(`the scene cleans up, and leaves out no table with rows of the customer, in ${way}`, async () => {
     let written: string[] = []
     let oldRows: object[] = []
@@ -120,16 +120,14 @@ const combine = (troubles: readonly Trouble[]): [Trouble, string][] =>
 
 function sample(count: number): [Trouble, string][] {
   const random = createRandom(seed)
-  const others = combine(
-    tableTroubles.filter(({ name }) => !knownTroubles.some((known) => known.name === name)),
-  )
+  const others = combine(tableTroubles.filter(({ name }) => !knownTroubles.some((one) => one.name === name)))
   return Array.from({ length: count }, () => others.splice(random.whole(0, others.length - 1), 1)[0]!)
 }
 
-for (const [trouble, way] of extent(
-  [...combine(knownTroubles), ...sample(4)],
-  combine([...tableTroubles, ...largeTroubles]),
-))
+/** Each of the known troubles in one way, and the ways in turn. */
+const known = knownTroubles.map((trouble, n) => combine([trouble]).at(n % 2 === 0 ? -1 : 0)!)
+
+for (const [trouble, way] of extent([...known, ...sample(1)], combine([...tableTroubles, ...largeTroubles])))
   test(
     `D6: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`,
     // a large trouble takes over a minute of CPU time

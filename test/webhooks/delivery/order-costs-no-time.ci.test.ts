@@ -1,9 +1,10 @@
 // The same seeded outages with each ordering. A webhook without order is the oracle.
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { defaultScheduleMs } from '../../../src/webhooks/engine/attempt/retry-policy.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
@@ -66,7 +67,7 @@ function expectFullSchedules(log) {
   }
 }
 
-describe.for(drivenWays)('order with %s', (way) => {
+describeInTurns(drivenWays, 'order with %s', (way, it) => {
   const seeds = Array.from({ length: extent(2, 12) }, (_, n) => `${testSeed()} ${way[0]} ${n}`)
 
   it.for(seeds)("W18: never makes a key's newest event wait longer (%s)", async (seed) => {

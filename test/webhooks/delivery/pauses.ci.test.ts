@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs'
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { beginPause } from './support/begin-pause.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
@@ -53,7 +54,7 @@ const calls: [string, (one: Paused) => Promise<unknown>][] = [
   ['any statement that postpones the due time', setDueAt(`now() + interval '1 hour'`)],
 ]
 
-describe.for(drivenWays)('a pause, with %s', ([, way, tenant]) => {
+describeInTurns(drivenWays, 'a pause, with %s', ([, way, tenant], it) => {
   it.for(calls)('W19: ends on time, and costs no claim before, after %s', async ([, call]) => {
     const one = await paused(way, tenant)
     const { platform, endsAt } = one
@@ -73,7 +74,7 @@ describe.for(drivenWays)('a pause, with %s', ([, way, tenant]) => {
     expect((await paused(way, tenant)).saturated).toBe(false)
   })
 
-  it('W19: that 0.7.0 has prolonged ends after the migration', async () => {
+  it.inEveryWay('W19: that 0.7.0 has prolonged ends after the migration', async () => {
     const one = await paused(way, tenant)
     const { platform, endsAt } = one
     await platform.sql(`

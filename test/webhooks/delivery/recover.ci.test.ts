@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
@@ -9,7 +10,7 @@ const startPlatform = usePlatform()
 /** A step of one event. */
 const stepOf = (id) => `select * from millrace.recover_deliveries('${id}', 1, 65536, null, null)`
 
-describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
+describeInTurns(drivenWays, 'a recovery with %s', ([, way, tenant], it) => {
   /** An endpoint that answers 500. `fail` leaves retries, `refuse` given-up events, and `kill` events without attempts left. */
   async function outage(input = {}) {
     const platform = await startPlatform(way)
@@ -362,7 +363,7 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
   // it is costly, and drains take three times as long
   if (extent(!way.forwarders, false)) return
 
-  it('W22: new events wait behind more keys than a claim lists', async () => {
+  it.inEveryWay('W22: new events wait behind more keys than a claim lists', async () => {
     const { platform, webhooks, id, answer, publish, accepted } = await outage()
     const count = 1_050
     await platform.time.finish(webhooks.pause(id))

@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import type { DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
@@ -25,7 +26,7 @@ async function killSenderOf(platform: DrivenPlatform, arrival: number): Promise<
 const warningsOf = ({ logs }: DrivenPlatform) =>
   logs.filter(({ message }) => message.includes('lost its lease'))
 
-describe.for(drivenWays)('the log of attempts, with %s', ([, usual, tenant]) => {
+describeInTurns(drivenWays, 'the log of attempts, with %s', ([, usual, tenant], it) => {
   const way = { ...usual, cronMs: usual.forwarders === undefined ? minute : undefined }
 
   it('W1: marks the success that repeats a request of a lost worker, and no other', async () => {

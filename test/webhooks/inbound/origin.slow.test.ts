@@ -1,6 +1,6 @@
 import { integer, pgTable, timestamp } from 'drizzle-orm/pg-core'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { App, JobRun } from '../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
@@ -9,6 +9,7 @@ import { steeringHeaders } from '../../../src/work/queues/run-headers.ts'
 import { call, rootKey, useApps } from '../../app/support/apps.ts'
 import { openTransaction } from '../../work/jobs/support/open-transaction.ts'
 import { createGate } from '../../support/receiver.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { createSender } from './support/senders.ts'
 import { siteOf } from './support/site.ts'
 
@@ -44,7 +45,9 @@ async function settle(app: App, mode = 'in drains'): Promise<void> {
   )
 }
 
-describe.each(['started', 'in drains'])('%s', (mode) => {
+const modes = ['started', 'in drains']
+
+describeInTurns(modes, '%s', (mode, it) => {
   const name = mode.replace(' ', '_')
   async function open(app: App): Promise<void> {
     await (mode === 'started' ? app.start() : runtimeOf(app).ready())

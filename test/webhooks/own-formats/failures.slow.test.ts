@@ -1,10 +1,11 @@
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import type { CreatedWebhook, WebhookInput } from '../../../src/base/api/webhook.ts'
 import type { App, Format, FormatInput } from '../../../src/app/entries/node-app.ts'
 import { urlOf } from '../../runtime/edge/support/driven-endpoints.ts'
 import type { DrivenPlatform, PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { dataOf, expectEachOnce, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { startedApps, withObjects } from '../../runtime/edge/support/ways.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 
 const start = usePlatform()
 
@@ -32,11 +33,13 @@ function create(
   return platform.call('POST', '/v1/webhooks', { stream: 'orders', url: urlOf(name), format: 'own', ...more })
 }
 
-describe.for([
+const bothWays = [
   ['started apps', startedApps],
   // that leaves five places
   ['drains on Durable Objects', { ...withObjects, subrequests: 38 }],
-] as const)('in %s', ([, way]) => {
+] as const
+
+describeInTurns(bothWays, 'in %s', ([, way], it) => {
   it('W22: a format that throws ends the one try of a given-up event', async () => {
     const platform = await open(way, (input) => {
       if (input.event.data === 0) throw new Error('cannot format')

@@ -1,11 +1,12 @@
 // A consumer keeps moving or says why not, and knows what it has applied before.
 import { sql } from 'drizzle-orm'
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { runChecks, tableChecks } from '../../../src/admin/findings/checks.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { uniqueName, useLendingShop, ways } from '../steps/support/app-hosts.ts'
 import { poolFor } from '../steps/support/clients.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { openLedger, upTo } from './support/ledger.ts'
 import { useSkippedTime } from './support/skip-time.ts'
 
@@ -20,7 +21,7 @@ async function open(options = {}) {
   return { ...ledger, warnings, failure: async () => (await ledger.info()).managed!.failure }
 }
 
-describe.each(Object.entries(ways))('in %s', (_, work) => {
+describeInTurns(Object.entries(ways), 'in %s', ([_, work], it) => {
   it('C3: `timeoutMs` finds the event that hangs, and holds back no reader of what the batch has published', async () => {
     const ledger = await open({
       ...{ ...patiently, timeoutMs: 2_000 },

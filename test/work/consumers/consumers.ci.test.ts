@@ -1,9 +1,10 @@
 // `app.consumer`, started and in drains.
 import { sql } from 'drizzle-orm'
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { openTransaction } from '../jobs/support/open-transaction.ts'
 import { useLendingShop, ways } from '../steps/support/app-hosts.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { openLedger, upTo } from './support/ledger.ts'
 
 const shop = useLendingShop()
@@ -18,21 +19,28 @@ function failAt(amount: number) {
   }
 }
 
-describe.each(Object.entries(ways))('in %s', (_, work) => {
-  it('C1: applies each event once and in order, from the first, with two copies of the app', async () => {
-    const one = await open({ batchSize: 7 })
-    const other = await open({ name: one.name, batchSize: 7 })
-    await one.pay(...upTo(50))
-    await work(one.app)
-    await ways.drains!(other.app)
-    for (const amount of upTo(80).slice(50)) await one.pay(amount)
-    const { offset } = await one.stream.publish({ type: 'noted', data: 'not for it' })
-    await one.consumer.reached(offset)
-    expect(await one.rows()).toEqual(upTo(80))
-    expect(Math.max(...[...one.batches, ...other.batches].map(({ length }) => length))).toBe(7)
-    expect(await one.consumer.offset()).toBe(offset)
-    expect(await one.info()).toMatchObject({ unread: 0, lagMs: 0, managed: { failure: null, rebuilt: null } })
-  })
+describeInTurns(Object.entries(ways), 'in %s', ([_, work], it) => {
+  it.inEveryWay(
+    'C1: applies each event once and in order, from the first, with two copies of the app',
+    async () => {
+      const one = await open({ batchSize: 7 })
+      const other = await open({ name: one.name, batchSize: 7 })
+      await one.pay(...upTo(50))
+      await work(one.app)
+      await ways.drains!(other.app)
+      for (const amount of upTo(80).slice(50)) await one.pay(amount)
+      const { offset } = await one.stream.publish({ type: 'noted', data: 'not for it' })
+      await one.consumer.reached(offset)
+      expect(await one.rows()).toEqual(upTo(80))
+      expect(Math.max(...[...one.batches, ...other.batches].map(({ length }) => length))).toBe(7)
+      expect(await one.consumer.offset()).toBe(offset)
+      expect(await one.info()).toMatchObject({
+        unread: 0,
+        lagMs: 0,
+        managed: { failure: null, rebuilt: null },
+      })
+    },
+  )
 
   it('C1, C5: waits for an open transaction, also if that rolls back', async () => {
     const { app, stream, consumer, pay, rows } = await open()

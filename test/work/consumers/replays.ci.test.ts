@@ -1,9 +1,10 @@
 // A rebuild tells nobody again, unless its consumer says so.
 import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { uniqueName, useLendingShop, ways } from '../steps/support/app-hosts.ts'
 import { poolFor } from '../steps/support/clients.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { openLedger } from './support/ledger.ts'
 
 const shop = useLendingShop()
@@ -78,7 +79,7 @@ it.each([
   expect([(await shop.query(`select from ${table}`)).length, await count()]).toEqual([1, 0])
 })
 
-describe.each(Object.keys(ways))('in %s', (way) => {
+describeInTurns(Object.keys(ways), 'in %s', (way, it) => {
   it('C4: a consumer that checks `isReplay` is rebuilt beside other publishes, and sends for new events', async () => {
     const { rebuild, count, pay, consumer, rows, notices } = await open(way, async (given) => {
       const lock = given.app.store.lock(uniqueName())

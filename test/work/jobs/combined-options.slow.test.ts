@@ -1,6 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { giveUp, retryAfter } from '../../../src/app/entries/node-app.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { installed, installsOf, removed, startEventApp, ways, type EventApp } from './support/event-app.ts'
 
 const start = usePlatform()
@@ -16,7 +17,7 @@ async function send({ platform }: EventApp, n: number, options: object = {}): Pr
   return id
 }
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   it.each(['retry', 'sleep', 'callMany'])(
     'a run that was replaced while it ran gives up its key, instead of waiting in a %s',
     async (wait) => {

@@ -1,8 +1,9 @@
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { giveUp } from '../../../src/app/entries/node-app.ts'
 import type { DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { rowsWith } from '../../support/rows-with.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { installed, installsOf, startEventApp, ways } from './support/event-app.ts'
 
 const start = usePlatform()
@@ -15,7 +16,7 @@ async function eraseFirst({ store, time }: DrivenPlatform): Promise<void> {
   expect(await rowsWith(store.db, ['hunter2'])).toEqual([])
 }
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   it('O3 R21: erasing an event ends its runs that are under way, calls no hook, and frees their key', async () => {
     const ended: unknown[] = []
     let finish = (): void => {}

@@ -10,6 +10,7 @@ import { publicUrl, rootKey, type DrivenPlatform } from '../../runtime/edge/supp
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { cheapestReadsOf, readsOf } from '../../support/reads-of.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { startEventApp, ways } from './support/event-app.ts'
 
 const start = usePlatform()
@@ -38,7 +39,7 @@ const totals = (succeeded: number, failed: number, cancelled: number): Samples =
   'total cancelled': cancelled,
 })
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   it('counts every ending once from zero, also of runs that are retried or removed before a scrape', async () => {
     let isFixed = false
     const crash = (): void => platform.running.forEach((process) => process.kill())

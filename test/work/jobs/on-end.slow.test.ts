@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { defineApp, giveUp, type EndedRun } from '../../../src/app/entries/node-app.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
@@ -7,6 +7,7 @@ import { VideoLoad, wrongStatuses, type Call } from '../../system/chaos/statuses
 import type { DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { installed, installsOf, removed, startEventApp, ways } from './support/event-app.ts'
 
 const start = usePlatform()
@@ -47,7 +48,7 @@ it('refuses an onEnd that is no function, or whose name would be too long or is 
   expect(declaring('b', () => {})).toThrow('already has a job "b.onEnd"')
 })
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   it('R21 Q13: a run that keeps its id in an overdue debounce ends once, and frees its former key', async () => {
     const seen: Seen = []
     const { platform } = await startEventApp(start, way, (app) => {
@@ -138,26 +139,29 @@ describe.each(ways)('in %s', (_name, way) => {
     expect(seen).toHaveLength(3)
   })
 
-  it('R21 N6: starts at once while its job is at its limits or paused, with no later write', async () => {
-    const seen: Seen = []
-    const { platform } = await startEventApp(start, way, (app) => {
-      const onEnd = (ended: { run: EndedRun }): void => noting(seen)(ended)
-      app.job<number>('sync', { concurrency: 1, onEnd }, ({ data }) => pause(data))
-      app.job('rare', { rateLimit: 0.001, onEnd }, () => {})
-    })
-    await platform.store.queue('sync').sendMany([1_500, 15_000, 1].map((data) => ({ data, key: 'k' })))
-    await platform.advance(3_500)
-    expect(seen).toHaveLength(1)
-    await platform.store.queue('rare').sendMany([{ data: 1 }, { data: 2 }])
-    await platform.advance(2_000)
-    expect(seen).toHaveLength(2)
-    await platform.store.queue('sync').configure({ paused: true })
-    await platform.store.queue('sync').cancel([await send(platform, 'sync', 1)])
-    await platform.advance(2_000)
-    expect(seen.map(({ state }) => state)).toEqual(['succeeded', 'succeeded', 'cancelled'])
-  })
+  it.inEveryWay(
+    'R21 N6: starts at once while its job is at its limits or paused, with no later write',
+    async () => {
+      const seen: Seen = []
+      const { platform } = await startEventApp(start, way, (app) => {
+        const onEnd = (ended: { run: EndedRun }): void => noting(seen)(ended)
+        app.job<number>('sync', { concurrency: 1, onEnd }, ({ data }) => pause(data))
+        app.job('rare', { rateLimit: 0.001, onEnd }, () => {})
+      })
+      await platform.store.queue('sync').sendMany([1_500, 15_000, 1].map((data) => ({ data, key: 'k' })))
+      await platform.advance(3_500)
+      expect(seen).toHaveLength(1)
+      await platform.store.queue('rare').sendMany([{ data: 1 }, { data: 2 }])
+      await platform.advance(2_000)
+      expect(seen).toHaveLength(2)
+      await platform.store.queue('sync').configure({ paused: true })
+      await platform.store.queue('sync').cancel([await send(platform, 'sync', 1)])
+      await platform.advance(2_000)
+      expect(seen.map(({ state }) => state)).toEqual(['succeeded', 'succeeded', 'cancelled'])
+    },
+  )
 
-  it('R21 N6: starts at once if a claim ends the run, while another run goes on', async () => {
+  it.inEveryWay('R21 N6: starts at once if a claim ends the run, while another run goes on', async () => {
     const seen: Seen = []
     const { platform } = await startEventApp(start, { ...way, env: { MILLRACE_LISTEN: '0' } }, (app) =>
       app.job('sync', { onEnd: ({ run }) => noting(seen)({ run }) }, () => pause(15_000)),

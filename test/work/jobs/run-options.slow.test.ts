@@ -7,11 +7,12 @@ import type { Declare } from '../../runtime/edge/support/driven-app.ts'
 import { publicUrl } from '../../runtime/edge/support/driven-platform.ts'
 import type { DrivenProcess } from '../../runtime/edge/support/driven-process.ts'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { installed, installsOf, removed, startEventApp, ways } from './support/event-app.ts'
 
 const start = usePlatform()
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   it('J6: runOptions gives each run its options or skips its event, and the app is silent afterwards', async () => {
     const given = new Map<number, unknown>()
     const ran: { n: number; event: unknown }[] = []

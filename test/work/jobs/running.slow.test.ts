@@ -9,6 +9,7 @@ import {
   type PlatformOptions,
 } from '../../runtime/edge/support/driven-platform.ts'
 import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { codeOf, onOrders, type NotingCode, type TestJob } from './support/code.ts'
 
 const start = usePlatform()
@@ -34,10 +35,12 @@ async function run(options: PlatformOptions, job: TestJob): Promise<Running> {
   }
 }
 
-describe.each([
+const ways = [
   ['drains', { queue: {} }],
   ['a long-lived process', { forwarders: 0 }],
-])('in %s', (_name, options) => {
+]
+
+describeInTurns(ways, 'in %s', ([_name, options], it) => {
   it('J3: each matching event starts one run, in order for its key, from the first one on', async () => {
     const { platform, done, until } = await run(options, {
       on: [

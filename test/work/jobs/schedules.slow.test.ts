@@ -6,6 +6,7 @@ import { call } from '../../app/support/apps.ts'
 import { openTestApp } from '../../app/support/open-test-app.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { createRandom } from '../../support/random.ts'
+import { extent } from '../../support/extent.ts'
 import { codeOf, deploy } from './support/code.ts'
 
 const start = usePlatform()
@@ -155,10 +156,12 @@ it('J9: the schedules of a job rest while it is removed, and catch up when it is
   await platform.time.until(() => back.done.length >= 3, 3 * minuteMs)
 })
 
-it.each([
+const ways = [
   ['started apps', { forwarders: 2 }],
   ['drains', { queue: {} }],
-])(
+]
+
+it.each(extent(ways.slice(1), ways))(
   'J8, J9: random schedules in %s that are killed never overlap, and end with their tenants',
   async (way, options) => {
     const random = createRandom(way)

@@ -1,4 +1,4 @@
-import { expect, expectTypeOf, it } from 'vitest'
+import { expect, expectTypeOf } from 'vitest'
 import { z } from 'zod'
 import { giveUp, type CallOutcome } from '../../../src/app/entries/node-app.ts'
 import { createClient } from '../../../src/client/client.ts'
@@ -6,7 +6,7 @@ import { rootKey } from '../../app/support/apps.ts'
 import { uniqueName } from './support/app-hosts.ts'
 import { describeBothWays } from './support/both-ways.ts'
 
-describeBothWays((open) => {
+describeBothWays((open, it) => {
   it('retries an error that names a callMany, unless it quotes the failure of a child', async () => {
     const { app, start, until } = open()
     const child = app.job(uniqueName(), {}, ({ data }) => {

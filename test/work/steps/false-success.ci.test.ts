@@ -1,7 +1,8 @@
 // A handler that returns has not always done its work.
 import { setTimeout as pause } from 'node:timers/promises'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { giveUp } from '../../../src/app/entries/node-app.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
 
 const shop = useShop()
@@ -151,7 +152,7 @@ const correct = {
   'an outcome of its own': [() => ({ outcome: 'fail', score: 3 }), { outcome: 'fail', score: 3 }],
 }
 
-describe.each(Object.entries(ways))('in %s', (_, start) => {
+describeInTurns(Object.entries(ways), 'in %s', ([_, start], it) => {
   async function runAll(cases: object) {
     const app = shop.create()
     const jobs = Object.values(cases).map(([run]) => app.job(uniqueName(), {}, run))

@@ -11,13 +11,16 @@ import { hasPackage } from '../../postgres/orms/support/other-packages.ts'
 import { compiled } from '../../support/compiled.ts'
 import { hasPgBouncer, startPgBouncer } from '../../support/pgbouncer.ts'
 import { createRuntimeRole } from '../../support/runtime-role.ts'
+import { extent } from '../../support/extent.ts'
 import { ended } from './support/app-hosts.ts'
 import { poolFor } from './support/clients.ts'
 
 const others = [hasPackage('typeorm') && 'typeorm', hasPackage('@prisma/client') && 'prisma'].filter(Boolean)
+const points = ['function', 'result', 'saved']
 const names = [
   ...['own', 'pg', 'drizzle', 'kysely', 'knex', 'postgres-js', 'drizzle-postgres-js', ...others].flatMap(
-    (client) => ['function', 'result', 'saved'].map((point) => `${client}.${point}`),
+    // the short form freezes the first two clients at every point, and each other one at one
+    (client, n) => extent(n < 2 ? points : [points[n % 3]], points).map((point) => `${client}.${point}`),
   ),
   ...['serializable', 'saved-serializable', 'cancelled'].map((point) => `own.${point}`),
 ]

@@ -29,7 +29,7 @@ function declined(): never {
 
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n)
 
-describeBothWays((open) => {
+describeBothWays((open, it) => {
   it('R11: retried steps, undo steps and the schemas of calls have the context of their branch', async () => {
     const { app, start, until } = open()
     const echo = app.job(
@@ -60,7 +60,7 @@ describeBothWays((open) => {
     expect((await until(job, await job.send())).result).toEqual([names.map((name) => [name, name]), names])
   })
 
-  it('R11: a job has neither the context of its sender nor that of the start', async () => {
+  it.inEveryWay('R11: a job has neither the context of its sender nor that of the start', async () => {
     const { app, way, start, until } = open()
     const seen = (): string => customer.getStore() ?? 'none'
     const second = app.job(uniqueName(), {}, seen)
@@ -227,24 +227,27 @@ describeBothWays((open) => {
     ])
   })
 
-  it.for(['step', 'handler'])('around learns that a stop is no failure of a %s', async (kind, { skip }) => {
-    const [notes, stop]: [unknown[][], ReturnType<typeof createStop>] = [[], createStop()]
-    const { app, way, start, until } = open(noting(notes))
-    skip(way === 'drains')
-    const name = kind === 'step' ? 'a' : null
-    const work = ({ signal }: { signal: AbortSignal }): Promise<never> =>
-      new Promise((_, reject) => {
-        signal.addEventListener('abort', () => reject(new Error('aborted')))
-        void stop.here()
-      })
-    const job = app.job(uniqueName(), once, (run) => (name === null ? work(run) : run.step.run(name, work)))
-    await start()
-    const run = await job.send()
-    await stop.reached
-    await app.close({ graceMs: 0 })
-    expect(notes).toEqual([[name, false, true]])
-    await until(job, run, 'queued')
-  })
+  it.inEveryWay.for(['step', 'handler'])(
+    'around learns that a stop is no failure of a %s',
+    async (kind, { skip }) => {
+      const [notes, stop]: [unknown[][], ReturnType<typeof createStop>] = [[], createStop()]
+      const { app, way, start, until } = open(noting(notes))
+      skip(way === 'drains')
+      const name = kind === 'step' ? 'a' : null
+      const work = ({ signal }: { signal: AbortSignal }): Promise<never> =>
+        new Promise((_, reject) => {
+          signal.addEventListener('abort', () => reject(new Error('aborted')))
+          void stop.here()
+        })
+      const job = app.job(uniqueName(), once, (run) => (name === null ? work(run) : run.step.run(name, work)))
+      await start()
+      const run = await job.send()
+      await stop.reached
+      await app.close({ graceMs: 0 })
+      expect(notes).toEqual([[name, false, true]])
+      await until(job, run, 'queued')
+    },
+  )
 
   it('a limiter that a run creates holds back its steps, through retries and replays', async () => {
     const { app, start, until } = open()

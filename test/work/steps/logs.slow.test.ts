@@ -23,7 +23,7 @@ function declined(): never {
   throw Object.assign(new TypeError('declined\0', { cause: new RangeError('no funds') }), { status: 402 })
 }
 
-describeBothWays((open) => {
+describeBothWays((open, it) => {
   it('R20: without a logger, lines from info up are printed', async () => {
     const printed = vi.spyOn(console, 'info').mockImplementation(() => {})
     onTestFinished(() => printed.mockRestore())

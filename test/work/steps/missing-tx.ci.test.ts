@@ -11,6 +11,7 @@ import { createMillrace } from '../../../src/millrace.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { kinds as borrowers } from '../../postgres/orms/support/borrowers.ts'
 import { extent } from '../../support/extent.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
 import { poolFor, send } from './support/clients.ts'
 
@@ -40,7 +41,7 @@ const places = [
 /** The transaction has the same client and way. */
 const fewPlaces = places.filter(([kind, client]) => kind !== 'consumer' || client !== 'no db')
 
-describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, way) => {
+describeInTurns(extent(fewPlaces, places), 'a %s with %s, in %s', ([kind, client, way], it) => {
   /** Runs each program in a transaction of its own, which first writes a row. */
   async function play(programs: Record<string, (given) => unknown>, options = {}) {
     const error = vi.fn<(facts: object, message: string) => void>()
@@ -70,23 +71,28 @@ describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, w
     }
   }
 
-  it('Q3 R2 C1: refuses a write without its `tx`, and rolls back whatever becomes of the error', async () => {
-    const { run, rows, events } = await play({
-      awaited: ({ publish }) => publish(),
-      all: ({ publish, tx }) => Promise.all([publish({ tx }), publish()]),
-      caught: ({ publish }) => publish().catch(ignore),
-      forgotten: ({ publish }) => void publish(),
-      undefined: ({ publish }) => publish({ tx: undefined }),
-      send: ({ job }) => job.send(),
-      cancel: ({ job }) => job.cancel(1).catch(ignore),
-      pool: ({ publish, pool }) => publish({ tx: pool }),
-      drizzle: ({ publish, pool }) => publish({ tx: drizzle({ client: pool }) }),
-      neon: ({ publish }) => publish({ tx: overHttp({ client: neon(shop.url()) }) }).catch(ignore),
-    })
-    for (const [title, error] of Object.entries(await run()))
-      expect(`${title}: ${error}`).toMatch(/\.(publish|send|cancel) would commit on its own.*`{ tx: false }`/)
-    expect([await rows(), await events()]).toEqual([[], []])
-  })
+  it.inEveryWay(
+    'Q3 R2 C1: refuses a write without its `tx`, and rolls back whatever becomes of the error',
+    async () => {
+      const { run, rows, events } = await play({
+        awaited: ({ publish }) => publish(),
+        all: ({ publish, tx }) => Promise.all([publish({ tx }), publish()]),
+        caught: ({ publish }) => publish().catch(ignore),
+        forgotten: ({ publish }) => void publish(),
+        undefined: ({ publish }) => publish({ tx: undefined }),
+        send: ({ job }) => job.send(),
+        cancel: ({ job }) => job.cancel(1).catch(ignore),
+        pool: ({ publish, pool }) => publish({ tx: pool }),
+        drizzle: ({ publish, pool }) => publish({ tx: drizzle({ client: pool }) }),
+        neon: ({ publish }) => publish({ tx: overHttp({ client: neon(shop.url()) }) }).catch(ignore),
+      })
+      for (const [title, error] of Object.entries(await run()))
+        expect(`${title}: ${error}`).toMatch(
+          /\.(publish|send|cancel) would commit on its own.*`{ tx: false }`/,
+        )
+      expect([await rows(), await events()]).toEqual([[], []])
+    },
+  )
 
   it('Q3: lets a call with `{ tx: false }` commit on its own', async () => {
     const { run, rows, events } = await play({
@@ -173,7 +179,7 @@ describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, w
 
   if (kind === 'transaction') return
 
-  it('Q3: refuses code that wakes up after its timeout', async () => {
+  it.inEveryWay('Q3: refuses code that wakes up after its timeout', async () => {
     const woken = gate()
     let call: Promise<unknown> | undefined
     const { run, events } = await play(
@@ -188,7 +194,7 @@ describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, w
 
   if (extent(way !== 'drains', false)) return
 
-  it('R2 C1: fails for a write of Drizzle that is never awaited', async () => {
+  it.inEveryWay('R2 C1: fails for a write of Drizzle that is never awaited', async () => {
     const { run, rows } = await play({
       delete: ({ tx, titles }) => void tx.delete(titles),
       insert: ({ tx, titles }) => void tx.insert(titles).values({ title: 'lost' }).onConflictDoNothing(),
@@ -202,30 +208,33 @@ describe.each(extent(fewPlaces, places))('a %s with %s, in %s', (kind, client, w
     expect(await rows()).toEqual([])
   })
 
-  it('commits if each write of Drizzle is used in some way, or belongs to a savepoint that has failed', async () => {
-    const add = ({ tx, titles }) => tx.insert(titles).values({ title: 'added' })
-    const programs = {
-      returned: add,
-      executed: (given) => add(given).execute(),
-      unawaitedBranch: (given) => [1].forEach(async () => await add(given)),
-      prepared: (given) => add(given).prepare(uniqueName()).execute(),
-      printed: (given) => add(given).toSQL(),
-      embedded: (given) => given.tx.execute(sql`with added as ${add(given)} select 1`),
-      commonTable(given) {
-        const added = given.tx.$with('added').as(add(given).returning())
-        return given.tx.with(added).select().from(added)
-      },
-      read: ({ tx, titles }) => void tx.select().from(titles),
-      undone: ({ tx, titles }) =>
-        tx
-          .transaction(async (inner) => [inner.delete(titles), inner.insert(titles).values([])])
-          .catch(ignore),
-      refused: ({ tx, notices }) => notices.publish({ type: '', data: 1 }, { tx }).catch(ignore),
-    }
-    const { run, rows } = await play(programs)
-    expect(Object.entries(await run()).filter(([, error]) => error !== null)).toEqual([])
-    expect(await rows()).toHaveLength(Object.keys(programs).length + 6)
-  })
+  it.inEveryWay(
+    'commits if each write of Drizzle is used in some way, or belongs to a savepoint that has failed',
+    async () => {
+      const add = ({ tx, titles }) => tx.insert(titles).values({ title: 'added' })
+      const programs = {
+        returned: add,
+        executed: (given) => add(given).execute(),
+        unawaitedBranch: (given) => [1].forEach(async () => await add(given)),
+        prepared: (given) => add(given).prepare(uniqueName()).execute(),
+        printed: (given) => add(given).toSQL(),
+        embedded: (given) => given.tx.execute(sql`with added as ${add(given)} select 1`),
+        commonTable(given) {
+          const added = given.tx.$with('added').as(add(given).returning())
+          return given.tx.with(added).select().from(added)
+        },
+        read: ({ tx, titles }) => void tx.select().from(titles),
+        undone: ({ tx, titles }) =>
+          tx
+            .transaction(async (inner) => [inner.delete(titles), inner.insert(titles).values([])])
+            .catch(ignore),
+        refused: ({ tx, notices }) => notices.publish({ type: '', data: 1 }, { tx }).catch(ignore),
+      }
+      const { run, rows } = await play(programs)
+      expect(Object.entries(await run()).filter(([, error]) => error !== null)).toEqual([])
+      expect(await rows()).toHaveLength(Object.keys(programs).length + 6)
+    },
+  )
 })
 
 it('lets a job publish after its transaction step, also if that has failed', async () => {

@@ -1,8 +1,9 @@
 // A called run that is behind a run which waits for it in an ordered key, in driven time.
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import type { App, Job, JobOptions, JobRun } from '../../../src/app/entries/node-app.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { startEventApp, ways } from '../jobs/support/event-app.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 
 const start = usePlatform()
 const own = { key: 'acme' }
@@ -82,7 +83,7 @@ const harmless: [string, First, JobOptions?][] = [
   ],
 ]
 
-describe.each(ways)('in %s', (_name, way) => {
+describeInTurns(ways, 'in %s', ([_name, way], it) => {
   /** Returns the runs of `sync` with the key, once a second run of that key has had its time. */
   async function runsAfter(first: First, options: JobOptions = {}) {
     const { platform, runs } = await startEventApp(start, way, (app) => declare(app, first, options))
@@ -181,7 +182,7 @@ function declareRing(app: App, turns: Turn[], options: JobOptions): void {
   }
 }
 
-describe.each(ways)('with several keys, in %s', (_name, way) => {
+describeInTurns(ways, 'with several keys, in %s', ([_name, way], it) => {
   async function runsAfter(turns: Turn[], options: JobOptions = {}) {
     const { platform, runs } = await startEventApp(start, way, (app) => declareRing(app, turns, options))
     await platform.store.queue('sync').sendMany(turns.map((_, at) => ({ data: `${at}`, key: `key ${at}` })))

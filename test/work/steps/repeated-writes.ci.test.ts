@@ -1,6 +1,6 @@
 // A run that continues calls its handler from the top, also what that publishes or sends outside of steps.
 import { setTimeout as pause } from 'node:timers/promises'
-import { expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { retryAfter, snooze } from '../../../src/app/entries/node-app.ts'
 import { uniqueName } from './support/app-hosts.ts'
 import { describeBothWays } from './support/both-ways.ts'
@@ -67,7 +67,7 @@ const correct = {
   ],
 }
 
-describeBothWays((open) => {
+describeBothWays((open, it) => {
   async function runAll(programs: Record<string, (run) => unknown>) {
     const { app, start, until } = open()
     const notices = app.stream(uniqueName())

@@ -1,9 +1,10 @@
 // On Postgres, with real time. test/work/jobs/snooze.slow.test.ts has the cases that need driven time.
-import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { snooze, type AppOptions } from '../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import { stoppedClock } from '../../support/stopped-clock.ts'
+import { describeInTurns } from '../../support/taking-turns.ts'
 import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
 
 const shop = useShop()
@@ -23,7 +24,7 @@ function twice(): (context: { attempt: number }) => number[] {
   }
 }
 
-describe.each(Object.entries(ways))('in %s', (_, start) => {
+describeInTurns(Object.entries(ways), 'in %s', ([_, start], it) => {
   it('R29, R19: a step, a transaction and the handler start again, and withdraw their chunks', async () => {
     const { app, failures } = open()
     const [inStep, inTransaction, inHandler] = [twice(), twice(), twice()]

@@ -1,6 +1,7 @@
 // The times that a reader can work out from docs/reference/deliveries.md. A deploy takes 20 seconds, and an outage an hour.
-import { describe, expect, it } from 'vitest'
+import { expect } from 'vitest'
 import { usePlatform } from '../../../runtime/edge/support/use-platform.ts'
+import { describeInTurns } from '../../../support/taking-turns.ts'
 import { bursts, endpointOf, type Keys } from './generate.ts'
 import { isSuccess } from './history.ts'
 import { play } from './play.ts'
@@ -34,7 +35,7 @@ const cases: Record<string, Case> = {
   'a burst at a rate limit': [fiveIn(1), bursts(150).times, [29, 40]],
 }
 
-describe.for(Object.keys(ways) as Way[])('%s', (way) => {
+describeInTurns(Object.keys(ways) as Way[], '%s', (way, it) => {
   const startPlatform = usePlatform()
 
   it.for(Object.keys(cases))('W18, W19: after %s, events arrive when the manual says', async (name) => {

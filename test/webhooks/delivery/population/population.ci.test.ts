@@ -5,10 +5,12 @@ import { extent } from '../../../support/extent.ts'
 import { testSeed } from '../../../support/random.ts'
 import { faultsOf } from './judge.ts'
 import { play } from './play.ts'
+import { troubles } from './troubles.ts'
 import { groupsOf, ways, type Way } from './ways.ts'
 
 const seed = testSeed()
-const sizes: Record<Way, number> = { forwarder: extent(50, 300), drains: extent(10, 30) }
+/** Endpoints take the kinds of trouble in turn, so the short form has each kind once with a forwarder. */
+const sizes: Record<Way, number> = { forwarder: extent(troubles.length, 300), drains: extent(3, 30) }
 const plays = (Object.keys(ways) as Way[]).flatMap((way) =>
   groupsOf(way, seed, sizes[way]).map((endpoints) => ({ way, endpoints, from: endpoints[0].name })),
 )

@@ -1,7 +1,8 @@
-import { describe, expect } from 'vitest'
+import { expect } from 'vitest'
 import type { Run } from '../../../../src/base/api/run.ts'
 import type { App, AppOptions, EventJob } from '../../../../src/app/entries/node-app.ts'
 import { silentLog } from '../../../../src/base/ports/system-ports.ts'
+import { describeInTurns, type InTurn } from '../../../support/taking-turns.ts'
 import { useShop, ways } from './app-hosts.ts'
 
 /** An app whose jobs run in one of the `ways`. */
@@ -21,15 +22,17 @@ const until: Opened['until'] = async (job, { id }, state) => {
   return (await job.get(id))!
 }
 
-/** Declares tests for a started app and for drains, on one database. */
-export function describeBothWays(declare: (open: (options?: AppOptions) => Opened) => void): void {
+/** Declares tests for a started app and for drains, on one database. With the `it` that it passes, the two take turns in the short form. */
+export function describeBothWays(
+  declare: (open: (options?: AppOptions) => Opened, it: InTurn) => void,
+): void {
   const shop = useShop()
-  describe.each(Object.entries(ways))('in %s', (way, start) => {
+  describeInTurns(Object.entries(ways), 'in %s', ([way, start], it) => {
     declare((options) => {
       const warnings: Opened['warnings'] = []
       const log = { ...silentLog, warn: (...given: unknown[]) => void warnings.push(given as never) }
       const app = shop.create({ log, ...options })
       return { app, way, warnings, until, start: () => start(app) }
-    })
+    }, it)
   })
 }
