@@ -207,6 +207,11 @@ const config = {
     // contract suites expect different results by capability, property tests by case
     'vitest/no-conditional-expect': 'off',
     'vitest/require-to-throw-message': 'off',
+    // `describeInTurns` passes its own `it`
+    'vitest/no-standalone-expect': [
+      'error',
+      { additionalTestBlockFunctions: ['it', 'it.each', 'it.for', 'it.inEveryWay', 'it.inEveryWay.for'] },
+    ],
     'vitest/valid-expect': ['error', { maxArgs: 2 }],
     'vitest/expect-expect': [
       'error',

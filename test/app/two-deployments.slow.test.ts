@@ -49,7 +49,7 @@ const ways: [string, PlatformOptions][] = [
   ['drains', { queue: {} }],
 ]
 
-describeInTurns(ways, 'in %s', ([_, options], it) => {
+describeInTurns(ways, 'in %s', ([, options], it) => {
   /** Runs the old code. `deploy` replaces it. */
   async function startWith(old: Declare) {
     let declare = old

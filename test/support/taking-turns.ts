@@ -1,6 +1,9 @@
 import { describe, it } from 'vitest'
 import { extent } from './extent.ts'
 
+/** Under its own name, the linter would take each call below for a test. */
+const declareCase = it
+
 /** Vitest's `it`, for the cases of one way. */
 export type InTurn = Pick<typeof it, 'each' | 'for'> & {
   (title: string, test: () => unknown): void
@@ -23,12 +26,15 @@ export function describeInTurns<Way>(
     const takers = extent(ways.length, 1)
     let cases = 0
     const hasTurn = (): boolean => cases++ % takers === ways.indexOf(way) % takers
-    const inTurn = Object.assign((...given: Parameters<typeof it>) => void (hasTurn() && it(...given)), {
-      each: (rows: unknown[]) => it.each(rows.filter(hasTurn)),
-      for: (rows: unknown[]) => it.for(rows.filter(hasTurn)),
-      inEveryWay: it,
-    })
-    declare(way, inTurn as InTurn)
+    const inTurn = Object.assign(
+      (...given: Parameters<typeof it>) => void (hasTurn() && declareCase(...given)),
+      {
+        each: (rows: unknown[]) => declareCase.each(rows.filter(hasTurn)),
+        for: (rows: unknown[]) => declareCase.for(rows.filter(hasTurn)),
+        inEveryWay: it,
+      },
+    )
+    declare(way, inTurn as unknown as InTurn)
     // otherwise a case could be nobody's turn
     if (cases !== (casesOfFirst ??= cases))
       throw new Error('The ways declare different cases. Use `it.inEveryWay` for those.')

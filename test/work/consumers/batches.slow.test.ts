@@ -21,7 +21,7 @@ async function open(options = {}) {
   return { ...ledger, warnings, failure: async () => (await ledger.info()).managed!.failure }
 }
 
-describeInTurns(Object.entries(ways), 'in %s', ([_, work], it) => {
+describeInTurns(Object.entries(ways), 'in %s', ([, work], it) => {
   it('C3: `timeoutMs` finds the event that hangs, and holds back no reader of what the batch has published', async () => {
     const ledger = await open({
       ...{ ...patiently, timeoutMs: 2_000 },

@@ -19,7 +19,7 @@ function failAt(amount: number) {
   }
 }
 
-describeInTurns(Object.entries(ways), 'in %s', ([_, work], it) => {
+describeInTurns(Object.entries(ways), 'in %s', ([, work], it) => {
   it.inEveryWay(
     'C1: applies each event once and in order, from the first, with two copies of the app',
     async () => {

@@ -17,7 +17,7 @@ async function send({ platform }: EventApp, n: number, options: object = {}): Pr
   return id
 }
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   it.each(['retry', 'sleep', 'callMany'])(
     'a run that was replaced while it ran gives up its key, instead of waiting in a %s',
     async (wait) => {

@@ -16,7 +16,7 @@ async function eraseFirst({ store, time }: DrivenPlatform): Promise<void> {
   expect(await rowsWith(store.db, ['hunter2'])).toEqual([])
 }
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   it('O3 R21: erasing an event ends its runs that are under way, calls no hook, and frees their key', async () => {
     const ended: unknown[] = []
     let finish = (): void => {}

@@ -39,7 +39,7 @@ const totals = (succeeded: number, failed: number, cancelled: number): Samples =
   'total cancelled': cancelled,
 })
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   it('counts every ending once from zero, also of runs that are retried or removed before a scrape', async () => {
     let isFixed = false
     const crash = (): void => platform.running.forEach((process) => process.kill())

@@ -48,7 +48,7 @@ it('refuses an onEnd that is no function, or whose name would be too long or is 
   expect(declaring('b', () => {})).toThrow('already has a job "b.onEnd"')
 })
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   it('R21 Q13: a run that keeps its id in an overdue debounce ends once, and frees its former key', async () => {
     const seen: Seen = []
     const { platform } = await startEventApp(start, way, (app) => {

@@ -12,7 +12,7 @@ import { installed, installsOf, removed, startEventApp, ways } from './support/e
 
 const start = usePlatform()
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   it('J6: runOptions gives each run its options or skips its event, and the app is silent afterwards', async () => {
     const given = new Map<number, unknown>()
     const ran: { n: number; event: unknown }[] = []

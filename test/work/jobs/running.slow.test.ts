@@ -40,7 +40,7 @@ const ways = [
   ['a long-lived process', { forwarders: 0 }],
 ]
 
-describeInTurns(ways, 'in %s', ([_name, options], it) => {
+describeInTurns(ways, 'in %s', ([, options], it) => {
   it('J3: each matching event starts one run, in order for its key, from the first one on', async () => {
     const { platform, done, until } = await run(options, {
       on: [

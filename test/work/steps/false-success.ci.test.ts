@@ -152,7 +152,7 @@ const correct = {
   'an outcome of its own': [() => ({ outcome: 'fail', score: 3 }), { outcome: 'fail', score: 3 }],
 }
 
-describeInTurns(Object.entries(ways), 'in %s', ([_, start], it) => {
+describeInTurns(Object.entries(ways), 'in %s', ([, start], it) => {
   async function runAll(cases: object) {
     const app = shop.create()
     const jobs = Object.values(cases).map(([run]) => app.job(uniqueName(), {}, run))

@@ -83,7 +83,7 @@ const harmless: [string, First, JobOptions?][] = [
   ],
 ]
 
-describeInTurns(ways, 'in %s', ([_name, way], it) => {
+describeInTurns(ways, 'in %s', ([, way], it) => {
   /** Returns the runs of `sync` with the key, once a second run of that key has had its time. */
   async function runsAfter(first: First, options: JobOptions = {}) {
     const { platform, runs } = await startEventApp(start, way, (app) => declare(app, first, options))
@@ -182,7 +182,7 @@ function declareRing(app: App, turns: Turn[], options: JobOptions): void {
   }
 }
 
-describeInTurns(ways, 'with several keys, in %s', ([_name, way], it) => {
+describeInTurns(ways, 'with several keys, in %s', ([, way], it) => {
   async function runsAfter(turns: Turn[], options: JobOptions = {}) {
     const { platform, runs } = await startEventApp(start, way, (app) => declareRing(app, turns, options))
     await platform.store.queue('sync').sendMany(turns.map((_, at) => ({ data: `${at}`, key: `key ${at}` })))

@@ -24,7 +24,7 @@ function twice(): (context: { attempt: number }) => number[] {
   }
 }
 
-describeInTurns(Object.entries(ways), 'in %s', ([_, start], it) => {
+describeInTurns(Object.entries(ways), 'in %s', ([, start], it) => {
   it('R29, R19: a step, a transaction and the handler start again, and withdraw their chunks', async () => {
     const { app, failures } = open()
     const [inStep, inTransaction, inHandler] = [twice(), twice(), twice()]
