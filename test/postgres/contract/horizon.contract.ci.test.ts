@@ -22,9 +22,11 @@ function publishersOf(given: () => ContractDatabase): () => Db {
   return () => side!
 }
 
+const schema = 'second'
+
+/** The tests share that schema, so only the first of them waits for the migrations, and finds it unused. */
 async function withSchema(
   given: () => ContractDatabase,
-  schema: string,
   work: (reader: Db, publisher: Db) => Promise<void>,
 ): Promise<void> {
   const publisher = createNodePostgresDb({ url: given().url, schema })
@@ -152,7 +154,7 @@ describeOnEveryDriver(
     })
 
     it('is 0 while the very first publish of a database is open (S1)', async () => {
-      await withSchema(given, 'fresh', async (reader, publisher) => {
+      await withSchema(given, async (reader, publisher) => {
         expect(await read(reader, 'first')).toMatchObject({ horizon: 0, last: 0 })
         const held = await holdTransaction(publisher)
         expect((await append(held.tx, 'first', { data: ['1'] })).offsets).toEqual([1])
@@ -167,8 +169,20 @@ describeOnEveryDriver(
       })
     })
 
+    it('of one schema is nothing to another, though names and numbers are the same (S2)', async () => {
+      await withSchema(given, async (reader, publisher) => {
+        const held = await holdTransaction(publisher)
+        await append(held.tx, 'double', { data: ['"second"'] })
+        await publish(given().db, 'double', { data: ['"first"'] })
+        expect(await readData(given().db, 'double')).toEqual(['"first"'])
+        await held.commit()
+        expect(await readData(reader, 'double')).toEqual(['"second"'])
+        expect(await readData(given().db, 'double')).toEqual(['"first"'])
+      })
+    })
+
     it('survives the wrap of the 31 bits that the lock shows (S1)', async () => {
-      await withSchema(given, 'wrapping', async (reader, publisher) => {
+      await withSchema(given, async (reader, publisher) => {
         await publish(reader, 'wrap', { data: ['0'] })
         for (const base of [2 ** 31 - 3, 2 ** 32 - 1, 3 * 2 ** 31, 2 ** 33 - 2, 2 ** 52]) {
           await setSequence(publisher, base)
@@ -180,18 +194,6 @@ describeOnEveryDriver(
           await held.commit()
           expect(await readData(reader, 'wrap', base)).toEqual(['1', '2', '3', '4'])
         }
-      })
-    })
-
-    it('of one schema is nothing to another, though names and numbers are the same (S2)', async () => {
-      await withSchema(given, 'second', async (reader, publisher) => {
-        const held = await holdTransaction(publisher)
-        await append(held.tx, 'double', { data: ['"second"'] })
-        await publish(given().db, 'double', { data: ['"first"'] })
-        expect(await readData(given().db, 'double')).toEqual(['"first"'])
-        await held.commit()
-        expect(await readData(reader, 'double')).toEqual(['"second"'])
-        expect(await readData(given().db, 'double')).toEqual(['"first"'])
       })
     })
 
@@ -210,5 +212,5 @@ async function fallBack(tx: Executor, stream: string): Promise<void> {
 }
 
 async function setSequence(on: Executor, value: number): Promise<void> {
-  await runQuery(on, sql`select setval('"wrapping"."event_offset"', ${value}::bigint)`)
+  await runQuery(on, sql`select setval('"second"."event_offset"', ${value}::bigint)`)
 }

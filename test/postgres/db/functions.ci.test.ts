@@ -13,7 +13,7 @@ import type { Db } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { validateMessage } from '../../../src/work/queues/validate-message.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
-import { openMigratedSession } from '../../support/migrated.ts'
+import { createMigratedDatabase, openMigratedSession } from '../../support/migrated.ts'
 import { createRuntimeRole, type RuntimeRole } from '../../support/runtime-role.ts'
 import { trapsFor } from './support/traps.ts'
 
@@ -28,7 +28,7 @@ describe.each(['millrace', 'events_of_mine'])('the functions in schema %s', (sch
   let db: Db
 
   beforeAll(async () => {
-    database = await createTestDatabase()
+    database = await (schema === 'millrace' ? createMigratedDatabase() : createTestDatabase())
     db = createNodePostgresDb({ url: database.url, schema })
     await migrate(db, { files })
   })

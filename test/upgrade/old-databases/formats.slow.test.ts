@@ -32,6 +32,7 @@ import { extent } from '../../support/extent.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { apiAt, serverEnv, type Api } from './support/api.ts'
 import {
+  createMigratedPlace,
   createPlace,
   createPlaceOf,
   describeSchema,
@@ -271,8 +272,7 @@ it.for([
 )
 
 it('grants a new routine to the roles that use Millrace, unless it runs as its owner or is closed on purpose', async () => {
-  const { db, addRole } = await createPlace()
-  await migrate(db, { files })
+  const { db, addRole } = await createMigratedPlace()
   const [reader, stranger] = [await addRole(`An "odd" $$ role's \\`), await addRole('stranger')]
   const create = (name: string, options = ''): string =>
     `CREATE OR REPLACE FUNCTION "millrace"."${name}"() RETURNS integer ${options} RETURN 7;\n`
@@ -401,8 +401,7 @@ it('gives a role with hand-picked grants what the functions of the last release 
 })
 
 it("refuses the work of a role that gets an earlier release's grants after the migration, and says what it lacks", async () => {
-  const { db, addRole } = await createPlace()
-  await migrate(db, { files })
+  const { db, addRole } = await createMigratedPlace()
   const app = await addRole('app')
   await grantAsIn(db, 11, app.name)
   await runScript(db, `update "millrace".scans set due_at = now()`)

@@ -9,7 +9,7 @@ import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { createGate } from '../../../src/server/http/auth.ts'
 import { appWith, call, rootKey as appKey } from '../../app/support/apps.ts'
-import { createPlace } from './support/database.ts'
+import { createMigratedPlace, createPlaceOf } from './support/database.ts'
 
 const files = await readMigrationFiles()
 const secretOf = (id: string): string => `mr_key_${Buffer.from(id).toString('hex').padEnd(48, '0')}`
@@ -37,7 +37,7 @@ async function limitsOf(db: Db): Promise<Record<string, unknown>> {
 }
 
 it('keys keep what they used, `migrate` lists them, and one that gets nothing is reported', async () => {
-  const { db, url } = await createPlace()
+  const { db, url } = await createPlaceOf(12)
   await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
   await publish(db, 'acme', 'events', 'internal')
   await publish(db, 'globex', 'hooked', 'theirs')
@@ -111,7 +111,7 @@ it('keys keep what they used, `migrate` lists them, and one that gets nothing is
 })
 
 it("`migrate` sums up many customers' keys, and names the streams that most of them keep", async () => {
-  const { db } = await createPlace()
+  const { db } = await createPlaceOf(12)
   await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
   await db.drizzle.execute(`insert into millrace.api_keys (id, name, hash, scopes, tenant)
     select 'k' || n, 'k', n, '{read}', 't' || n from generate_series(100, 199) n;
@@ -131,8 +131,7 @@ it("`migrate` sums up many customers' keys, and names the streams that most of t
 })
 
 it("a key that the last release creates during the upgrade gets no stream that only other tenants' keys name", async () => {
-  const { db } = await createPlace()
-  await migrate(db, { files })
+  const { db } = await createMigratedPlace()
   for (const tenant of ['acme', 'initech']) await publish(db, tenant, 'events', 'partners', 'internal')
   for (const [tenant, stream] of Object.entries({ acme: 'events', globex: 'partners' }))
     await createKeys(db).create({ name: 'named', scopes: ['read'], tenant, streams: [stream] })

@@ -2,12 +2,12 @@ import { expect, it } from 'vitest'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts'
-import { createPlace } from './support/database.ts'
+import { createPlaceOf } from './support/database.ts'
 
 const files = await readMigrationFiles()
 
 it('S9: `migrate` names the jobs whose unfinished runs have an integer that was rounded', async () => {
-  const { db } = await createPlace()
+  const { db } = await createPlaceOf(12)
   await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
   const runs = {
     bare: '9007199254740993',

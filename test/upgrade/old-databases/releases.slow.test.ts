@@ -15,7 +15,13 @@ import { extent } from '../../support/extent.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
-import { createPlace, createPlaceOf, describeSchema, select } from './support/database.ts'
+import {
+  createMigratedPlace,
+  createPlace,
+  createPlaceOf,
+  describeSchema,
+  select,
+} from './support/database.ts'
 import { fill, hourMs, type Claimed } from './support/fill.ts'
 import { grantAsIn, passTime, restoreRows } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
@@ -233,9 +239,8 @@ it(
   'J1 J11: pools of this version take over from a process of the last release that runs all jobs',
   { timeout },
   async () => {
-    const { db, addRole } = await createPlace()
+    const { db, addRole } = await createMigratedPlace()
     const role = await addRole('app')
-    await migrate(db, { files })
     await grantAsIn(db, lastFormat, role.name)
     const script = compiled('test/upgrade/old-databases/support/pools-process.ts')
     const old = startMillraceProcess({

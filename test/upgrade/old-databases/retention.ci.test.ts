@@ -4,12 +4,12 @@ import { configureStream } from '../../../src/events/streams/configure-stream.ts
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts'
-import { createPlace } from './support/database.ts'
+import { createPlaceOf } from './support/database.ts'
 
 const files = await readMigrationFiles()
 
 it('U2: streams get the default unless the code says `keepUnread: false`, and `migrate` lists them', async () => {
-  const { db } = await createPlace()
+  const { db } = await createPlaceOf(12)
   await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
   const deploy = (hash: string, retentions: Record<string, object>): Promise<unknown> => {
     const streams = Object.entries(retentions).map(([name, retention]) => ({

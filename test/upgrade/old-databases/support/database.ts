@@ -6,6 +6,7 @@ import type { Db } from '../../../../src/postgres/db/port.ts'
 import { quotedName } from '../../../../src/postgres/db/sql-text.ts'
 import { createTestDatabase, type TestDatabase } from '../../../support/database.ts'
 import { nextDrops } from '../../../support/left-overs.ts'
+import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { createTables, runScript } from './fixture.ts'
 import type { Format } from './releases.ts'
 
@@ -25,6 +26,11 @@ export interface Place extends Omit<Login, 'name'> {
 /** It is empty. */
 export async function createPlace(schema?: string): Promise<Place> {
   return placeIn(await createTestDatabase(), schema)
+}
+
+/** It is a copy of a new installation of this version. */
+export async function createMigratedPlace(): Promise<Place> {
+  return placeIn(await createMigratedDatabase())
 }
 
 /** It has the tables of a format, without an installation. It is a copy, because the migrations take over a second. */
