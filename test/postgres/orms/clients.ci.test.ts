@@ -7,7 +7,9 @@ import type { Transaction } from '../../../src/millrace.ts'
 import { useApps } from '../../app/support/apps.ts'
 import { send } from '../../work/steps/support/clients.ts'
 import { urlOf } from '../../support/database.ts'
+import { extent } from '../../support/extent.ts'
 import { orms, type Orm } from './support/orms.ts'
+import { hasPackage } from './support/other-packages.ts'
 import { checkoutVersions, clientNames, platformVersions, slowVersions } from './support/versions.ts'
 
 const apps = useApps()
@@ -142,26 +144,8 @@ describe.each(Object.keys(orms))('the contract of %s', (kind) => {
     expect(await stored()).toEqual(only('attempt 2'))
   })
 
-  it('C4: without `sendsInReplay`, a rebuild only fails if it publishes, also in SQL', async () => {
-    const { app, name } = openShop(apps.url())
-    const stream = app.stream(name)
-    let statement = 'select 1'
-    const reset = ({ tx }) => send(tx, statement)
-    const consumer = app.consumer(name, { on: stream.on(), db: orm.source, maxAttempts: 1, reset }, () => {})
-    await consumer.reached((await stream.publish({ type: 'placed', data: 1 })).offset)
-    await consumer.reached(await consumer.rebuild())
-    statement = `select millrace.publish_event('${name}-written', 'written', '1')::text`
-    await expect(consumer.reached(await consumer.rebuild())).rejects.toThrow('sendsInReplay')
-  })
-
   it("C1 C4: a consumer's batch rolls back when it fails, commits once, and follows its reset", async () => {
     expect(await consumeWith(orm, apps.url())).toEqual(['a', 'b', 'reset', 'a', 'b'])
-  })
-
-  it('C1 C4: so it does if the default of the database is REPEATABLE READ', async () => {
-    const strict = await openOrm(kind, repeatable.url())
-    onTestFinished(() => strict.close())
-    expect(await consumeWith(strict, repeatable.url())).toEqual(['a', 'b', 'reset', 'a', 'b'])
   })
 
   it.each([
@@ -187,6 +171,38 @@ describe.each(Object.keys(orms))('the contract of %s', (kind) => {
     },
   )
 })
+
+const all = Object.keys(orms)
+
+// a project with other versions runs every client
+describe.each(hasPackage('drizzle-orm') ? all : extent(['Drizzle on pg'], all))(
+  'a consumer with %s',
+  (kind) => {
+    it('C4: without `sendsInReplay`, a rebuild only fails if it publishes, also in SQL', async () => {
+      const orm = await openOrm(kind, apps.url())
+      onTestFinished(() => orm.close())
+      const { app, name } = openShop(apps.url())
+      const stream = app.stream(name)
+      let statement = 'select 1'
+      const reset = ({ tx }) => send(tx, statement)
+      const consumer = app.consumer(
+        name,
+        { on: stream.on(), db: orm.source, maxAttempts: 1, reset },
+        () => {},
+      )
+      await consumer.reached((await stream.publish({ type: 'placed', data: 1 })).offset)
+      await consumer.reached(await consumer.rebuild())
+      statement = `select millrace.publish_event('${name}-written', 'written', '1')::text`
+      await expect(consumer.reached(await consumer.rebuild())).rejects.toThrow('sendsInReplay')
+    })
+
+    it('C1 C4: rolls back, commits once and follows its reset if the default of the database is REPEATABLE READ', async () => {
+      const strict = await openOrm(kind, repeatable.url())
+      onTestFinished(() => strict.close())
+      expect(await consumeWith(strict, repeatable.url())).toEqual(['a', 'b', 'reset', 'a', 'b'])
+    })
+  },
+)
 
 it('the manual lists exactly the clients and versions that run the contract', () => {
   const tested = [checkoutVersions, ...slowVersions, platformVersions].flatMap((versions) =>

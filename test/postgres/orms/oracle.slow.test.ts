@@ -57,7 +57,10 @@ async function prepare(client: string, program: Program, isLent: boolean) {
 }
 
 function randomPrograms(client: string): [string, Program][] {
-  const seeds = Array.from({ length: extent(4, 12) }, (_, at) => `${testSeed()} ${at}`)
+  const seeds = Array.from(
+    { length: extent(hasPackage('drizzle-orm') ? 4 : 2, 12) },
+    (_, at) => `${testSeed()} ${at}`,
+  )
   // nobody can tell to which branch a savepoint in SQL belongs
   const orders = /^(pg|Kysely|Prisma 6)/.test(client) ? [false] : [false, true]
   return seeds.flatMap((seed) =>
@@ -93,11 +96,21 @@ const all = [own, ...Object.keys(orms)]
 /** A project with other versions runs all. */
 const clients = hasPackage('drizzle-orm') ? all : extent(['Drizzle on pg', 'Knex'], all)
 
+/** In the checkout's short form, only the first client runs those that fit every client. */
+function correctPrograms(client: string): [string, Program][] {
+  const programs = programsOf(withVersion(client))
+  if (hasPackage('drizzle-orm') || client === clients[0]) return programs
+  return extent(
+    programs.filter(([, program]) => program.clients !== undefined),
+    programs,
+  )
+}
+
 it.each(clients)(
   'C1 R2: correct programs with %s give the same rows, order, results and hooks',
   { timeout: 300_000 },
   async (client) => {
-    const titled = [...programsOf(withVersion(client)), ...randomPrograms(withVersion(client))].filter(
+    const titled = [...correctPrograms(client), ...randomPrograms(withVersion(client))].filter(
       ([, { db }]) => client !== own || db === undefined,
     )
     const programs = titled.map(([, program]) => program)
