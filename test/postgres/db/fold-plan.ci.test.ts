@@ -2,6 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { delayedDrops, mark } from '../../../scripts/delayed-drops.mjs'
 import { planFold } from '../../../scripts/fold-plan.mjs'
 import { breakpoint } from '../../../scripts/sql-sources.mjs'
+import { extent } from '../../support/extent.ts'
 import { createPlace, describeSchema, select } from '../../upgrade/old-databases/support/database.ts'
 import { runScript } from '../../upgrade/old-databases/support/fixture.ts'
 import { harmOf } from '../../upgrade/old-databases/support/harm.ts'
@@ -182,6 +183,7 @@ it('each of those folds does no harm, and leaves the same schema and rows once t
       await select(db, 'select to_jsonb(q) from millrace.queues q order by n'),
     ]
   }
-  for (const [rule, unfolded, folded] of examples)
+  const sample = examples.filter((_, at) => at % 5 === 0)
+  for (const [rule, unfolded, folded] of extent(sample, examples))
     expect.soft(await resultOf(textsOf(folded), rule), rule).toEqual(await resultOf(textsOf(unfolded), rule))
 })
