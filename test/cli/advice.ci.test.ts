@@ -8,6 +8,7 @@ import { createClient } from '../../src/client/client.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { appWith } from '../app/support/apps.ts'
 import { startApiServer } from '../support/api-server.ts'
+import { extent } from '../support/extent.ts'
 import { advisedCommands, blank } from './support/advised-commands.ts'
 import { envOf, run, type CommandResult } from './support/run.ts'
 import { withKey } from '../support/encryption.ts'
@@ -31,6 +32,10 @@ const values: Record<string, string> = {
   target: 'http://127.0.0.1:9/queue',
   secret: `whsec_${'A'.repeat(32)}`,
 }
+
+/** These change nothing, so they share a scene. */
+const onlyReads =
+  /^(workers|\w+ (list|show|failures|runs|steps|dead|messages|check|generate))\b|--(check|dry-run)$/
 
 const found = advisedCommands().filter(({ text }) => !notCommands.has(text))
 const textsOf = (advice: typeof found): string[] => [...new Set(advice.map(({ text }) => text))].toSorted()
@@ -125,6 +130,18 @@ const runnable = advised.filter(
   (text, at) => kinds[at] === 'complete' && !onlyParsed.test(text) && !text.endsWith('--help'),
 )
 
+const changing = runnable.filter((text) => !onlyReads.test(text))
+
+/** One text for each command with its flags, whatever their order and values. */
+function withoutRepeats(texts: string[]): string[] {
+  const formOf = (text: string): string =>
+    argsOf(text)
+      .filter((arg, at) => at < 2 || arg.startsWith('--'))
+      .toSorted()
+      .join()
+  return [...new Map(texts.map((text) => [formOf(text), text])).values()]
+}
+
 it('finds advice in errors, in `doctor`, in the console and in SQL', () => {
   expect(found.map(({ file }) => file)).toEqual(
     expect.arrayContaining([
@@ -142,7 +159,15 @@ it('the command line knows the names and flags of all advice, and of the example
 })
 
 describe('advice works when it is followed', () => {
-  it.for(runnable)('millrace %s', async (text) => {
+  it('each command that only reads', async () => {
+    const { follow } = await openScene()
+    for (const text of runnable.filter((one) => onlyReads.test(one))) {
+      const { code, err, out } = await follow(argsOf(text))
+      expect.soft(code, `millrace ${text}: ${err}${out}`).toBe(0)
+    }
+  })
+
+  it.for(extent(withoutRepeats(changing), changing))('millrace %s', async (text) => {
     const { server, follow } = await openScene({ hasFailures: /^\w+ (retry|skip) /.test(text) })
     // only a copy is told to run it
     if (text.startsWith('adopt'))
