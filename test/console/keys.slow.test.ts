@@ -120,7 +120,7 @@ describe.skipIf(!hasBrowser)('API keys in the console', { timeout }, () => {
     for (const stray of ['Enter', 'Escape', 'Space']) await page.keyboard.press(stray)
     await page.mouse.click(5, 5)
     await page.evaluate(() => history.back())
-    await expectReadable(page)
+    await expectReadable(page, { always: true })
     expect(await key.count()).toBe(1)
     await button(page, 'Done').click()
     await key.waitFor({ state: 'detached' })

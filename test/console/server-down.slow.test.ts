@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../src/base/ports/system-ports.ts'
 import { loginLink } from '../../src/runtime/node/console/login-link.ts'
+import { extent } from '../support/extent.ts'
 import { createTcpProxy, type TcpProxy } from '../support/tcp-proxy.ts'
 import { expectClean, hasBrowser, loaded, openPage, openProfile, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
@@ -50,25 +51,29 @@ describe.skipIf(!hasBrowser)('a page whose server is down', { timeout }, () => {
     await site.client.stream('events').publish({ type: 'paid', tenant: 'acme', data: 1 })
   })
 
-  it.for([
+  const outages = [
     ['the console', 'refuse', async () => '/streams', undefined],
     ['the console', 'blackhole', async () => '/streams', undefined],
     ['the portal', 'refuse', portalPath, undefined],
     ['the portal', 'blackhole', portalPath, undefined],
     ["the portal's form", 'blackhole', portalPath, 'Add endpoint'],
-  ] as const)(
-    '%s says so within 15 seconds, and recovers by itself (%s)',
-    async ([, outage, pathOf, link]) => {
-      const { page, proxy } = await openThroughProxy(await pathOf(), link)
-      expect(await warningIn(page).count()).toBe(0)
-      proxy[outage]()
-      for (let second = 0; second < 15; second++) await page.clock.runFor(1_000)
-      await warningIn(page).waitFor()
-      proxy.heal()
-      await passTimeUntil(page, () => warningIn(page).isHidden())
-      expectClean(page)
-    },
-  )
+  ] as const
+  // the short form has each page, and each kind of outage
+  it.for(
+    extent(
+      outages.filter((_, at) => at !== 1 && at !== 2),
+      [...outages],
+    ),
+  )('%s says so within 15 seconds, and recovers by itself (%s)', async ([, outage, pathOf, link]) => {
+    const { page, proxy } = await openThroughProxy(await pathOf(), link)
+    expect(await warningIn(page).count()).toBe(0)
+    proxy[outage]()
+    for (let second = 0; second < 15; second++) await page.clock.runFor(1_000)
+    await warningIn(page).waitFor()
+    proxy.heal()
+    await passTimeUntil(page, () => warningIn(page).isHidden())
+    expectClean(page)
+  })
 
   it('the console says so if its very first request gets no answer, and opens once it does', async () => {
     const page = await site.open('/streams')

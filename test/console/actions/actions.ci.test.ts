@@ -12,15 +12,14 @@ const actions = Object.values(
 
 const all = actions.flatMap((action) => trialsOf(action).map((trial) => ({ action, trial })))
 
-/** Each kind of trial in the console, and every second kind in the portal too, spread over their actions. */
-const sample = Object.keys(trials).flatMap((kind, at, kinds) =>
-  (at % 2 === 0 ? [false] : [false, true]).map((isPortal) => {
-    const fitting = all.filter(
-      ({ action, trial }) => trial === kind && action.file.startsWith('portal/') === isPortal,
-    )
-    return fitting[Math.floor((at / kinds.length) * fitting.length)]!
-  }),
-)
+/** Each kind of trial, in the console and the portal by turns, and spread over their actions. */
+const sample = Object.keys(trials).map((kind, at, kinds) => {
+  const isPortal = at % 2 === 1
+  const fitting = all.filter(
+    ({ action, trial }) => trial === kind && action.file.startsWith('portal/') === isPortal,
+  )
+  return fitting[Math.floor((at / kinds.length) * fitting.length)]!
+})
 
 it('has an entry for each action of both pages', () => {
   const source = new URL('../../../console/src/', import.meta.url)

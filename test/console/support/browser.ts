@@ -146,7 +146,7 @@ interface AxeColours {
 /**
  * Checks a page in light on a screen, and in dark on a phone.
  *
- * @param options.always axe is slow, so without this, the short form only runs it on the phone
+ * @param options.always axe is slow, so without this, the short form only checks that the page fits
  */
 export async function expectReadable(page: Page, { always = false } = {}): Promise<void> {
   for (const { colorScheme, width } of [
@@ -155,7 +155,7 @@ export async function expectReadable(page: Page, { always = false } = {}): Promi
   ] as const) {
     await page.emulateMedia({ colorScheme })
     await page.setViewportSize({ width, height: 800 })
-    if (always || extent(colorScheme === 'dark', true)) await expectAccessible(page)
+    if (always || extent(false, true)) await expectAccessible(page)
     const overflow = await page.evaluate(
       () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
     )

@@ -2,11 +2,11 @@ import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll } from 'vitest'
 import { createClient, type Client } from '../../../src/client/client.ts'
 import { builtConsole } from '../../../src/runtime/node/console/built-console.ts'
-import { loginLink } from '../../../src/runtime/node/console/login-link.ts'
 import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
+import { createLoginCode } from '../../../src/server/http/session.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { startProcess } from '../../support/start-process.ts'
-import { closePages, openPage, openProfile, startBrowser } from './browser.ts'
+import { closePages, openPage, openProfile, startBrowser, timeout } from './browser.ts'
 import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
@@ -43,6 +43,19 @@ export function useConsole(
   afterAll(() => site.close())
 }
 
+/** Logs in without a page, because loading one costs more than most tests do with it. */
+async function loggedIn(browser: Browser, url: string): Promise<BrowserContext> {
+  const profile = await openProfile(browser)
+  const data = { code: await createLoginCode(rootKey, Date.now() + 3_600_000) }
+  await profile.request.post(`${url}/v1/session`, {
+    data,
+    headers: { origin: url },
+    failOnStatusCode: true,
+    timeout,
+  })
+  return profile
+}
+
 /** Starts what `millrace dev` does, on a database of its own. */
 async function startConsole(settings: Record<string, string>): Promise<TestConsole> {
   const consoleFolder = builtConsole((line) => void process.stderr.write(`${line}\n`))
@@ -60,18 +73,12 @@ async function startConsole(settings: Record<string, string>): Promise<TestConso
   const ports = { ...createSystemPorts(), clock }
   const { port, stop } = await startProcess(env, { api, local: true, consoleFolder, ports })
   const url = `http://localhost:${port}`
-  let profile: BrowserContext | undefined
+  let profile: Promise<BrowserContext> | undefined
   return {
     ...{ url, rootKey, world, browser },
     client: createClient({ url, key: rootKey }),
     async open(path = '/') {
-      const known = profile
-      profile ??= await openProfile(browser)
-      const page = await openPage(profile)
-      if (known === undefined) {
-        await page.goto(await loginLink({ port, rootKey }, systemClock))
-        await page.locator('main h1').waitFor()
-      }
+      const page = await openPage(await (profile ??= loggedIn(browser, url)))
       await page.goto(`${url}${path}`)
       return page
     },

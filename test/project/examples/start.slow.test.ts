@@ -115,7 +115,7 @@ describe('npm start', { timeout }, () => {
       await expect.poll(() => server.output().match(/rolled back/g)).toHaveLength(2)
       await button(page, 'Place one whose last step fails').click()
       await runs('failed').getByText('The mail service is down').waitFor()
-      await expectReadable(page)
+      await expectReadable(page, { always: true })
       await button(page, 'Retry').click()
       await runs('succeeded').nth(2).waitFor()
       // the retry has kept the steps that were done
