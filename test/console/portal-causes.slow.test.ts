@@ -24,16 +24,15 @@ let expired: Server
 
 const portOf = (server: { address(): unknown }): number => (server.address() as AddressInfo).port
 
-/** Every name has these addresses, and no query leaves this process. */
+/**
+ * Every name has these addresses, and no query leaves this process. `stubDns` puts the real functions back. A spy would
+ * bring its stubs back at the end of the file, for the next files of this process.
+ */
 function resolveTo(addresses: string[]): void {
-  const notFound = { code: 'ENOTFOUND' }
-  const spies = [
-    vi.spyOn(dns.Resolver.prototype, 'resolve4').mockResolvedValue(addresses as never),
-    vi.spyOn(dns.Resolver.prototype, 'resolve6').mockRejectedValue(notFound),
-    vi.spyOn(dns, 'lookup').mockRejectedValue(notFound),
-  ]
+  const notFound = () => Promise.reject(Object.assign(new Error('not found'), { code: 'ENOTFOUND' }))
+  Object.assign(dns.Resolver.prototype, { resolve4: async () => addresses, resolve6: notFound })
+  Object.assign(dns, { lookup: notFound })
   syncBuiltinESMExports()
-  onTestFinished(() => spies.forEach((spy) => spy.mockRestore()))
 }
 
 /** Each event gets one attempt, so that nothing is sent after the test. */
