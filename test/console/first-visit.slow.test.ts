@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import { systemClock } from '../../src/base/ports/system-ports.ts'
+import { loginLink } from '../../src/runtime/node/console/login-link.ts'
 import {
   button,
   expectAccessible,
@@ -17,7 +19,10 @@ describe.skipIf(!hasBrowser)('a first visit to the console or the portal, in a b
   useConsole((started) => void (site = started))
 
   it('leads from nothing to the first delivery in three clicks', async () => {
-    const page = await site.open()
+    const page = await openPage(await openProfile(site.browser))
+    await page.goto(
+      await loginLink({ port: Number(new URL(site.url).port), rootKey: site.rootKey }, systemClock),
+    )
     await page.getByRole('heading', { name: 'See your first event arrive' }).waitFor()
     expect(page.url()).not.toContain('login')
     await expectAccessible(page)

@@ -1,5 +1,5 @@
 import type { Browser, BrowserContext, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll } from 'vitest'
+import { afterAll, afterEach, beforeAll, expect } from 'vitest'
 import { createClient, type Client } from '../../../src/client/client.ts'
 import { builtConsole } from '../../../src/runtime/node/console/built-console.ts'
 import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
@@ -43,16 +43,19 @@ export function useConsole(
   afterAll(() => site.close())
 }
 
-/** Logs in without a page, because loading one costs more than most tests do with it. */
+/** Logs in from a tiny file of the site, because loading a page of the console costs more than most tests do with it. */
 async function loggedIn(browser: Browser, url: string): Promise<BrowserContext> {
   const profile = await openProfile(browser)
-  const data = { code: await createLoginCode(rootKey, Date.now() + 3_600_000) }
-  await profile.request.post(`${url}/v1/session`, {
-    data,
-    headers: { origin: url },
-    failOnStatusCode: true,
-    timeout,
-  })
+  const page = await profile.newPage()
+  await page.goto(`${url}/favicon.svg`, { timeout })
+  const code = await createLoginCode(rootKey, Date.now() + 3_600_000)
+  const init = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ code }),
+  }
+  expect(await page.evaluate(async (sent) => (await fetch('/v1/session', sent)).ok, init)).toBe(true)
+  await page.close()
   return profile
 }
 
