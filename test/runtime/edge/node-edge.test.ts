@@ -21,8 +21,11 @@ it.each([
 ])('W6: on Node, a drain reaches no private address behind a public name%s', async (_, options) => {
   stubDns()
   // a public name, as a customer would enter it, that leads to this machine
-  vi.spyOn(Resolver.prototype, 'resolve4').mockResolvedValue(['127.0.0.1'] as never)
-  vi.spyOn(Resolver.prototype, 'resolve6').mockRejectedValue(new Error('no IPv6'))
+  // (no spies, because restoring them would bring the stubs of `stubDns` back for later files)
+  Object.assign(Resolver.prototype, {
+    resolve4: async () => ['127.0.0.1'],
+    resolve6: () => Promise.reject(new Error('no IPv6')),
+  })
   const { id } = await world.webhook({ maxAttempts: 1 })
   const url = `https://hooks.example.com:${new URL(world.receiver.url).port}/`
   await world.sql('update millrace.webhooks set url = $1 where id = $2', [url, id])
