@@ -80,7 +80,8 @@ export function configOf(options: ViteUserConfig['test']): ViteUserConfig {
       // Files of one process share what they import: loading it anew for each would take a sixth of the time.
       isolate: false,
       // Optimizing PGlite's WebAssembly takes longer than all that the tests then do with it.
-      execArgv: ['--liftoff-only'],
+      // A larger young generation makes the workers collect garbage less often.
+      execArgv: ['--liftoff-only', '--min-semi-space-size=32', '--max-semi-space-size=64'],
       ...options,
     },
   }
