@@ -1,4 +1,4 @@
-// `node bench/report.ts` writes the tables and the chart again from the results that are kept.
+// `node bench/report.ts` writes the tables again from the results that are kept.
 // `node bench/report.ts PART …` prints every figure and goal of those parts instead.
 import { readResults } from './harness/results.ts'
 import { figureLines } from './report/figure-lines.ts'

@@ -16,14 +16,11 @@ export interface Projection {
   publish(orders: Order[]): Promise<unknown>
   /** Follows the stream from its saved offset, with its default batches unless a size is given. May be called again. */
   start(batchSize?: number): Promise<void>
-  /** Empties the table, and has the started tool read the stream again. */
-  rebuild(): Promise<unknown>
+  /** Empties the table, and has the started tool read the stream again. Only for the tools that catch up. */
+  rebuild?(): Promise<unknown>
 }
 
 const accounts = 100
-const writesEach = process.env.WRITES === 'each'
-const addOne = `insert into totals values ($1, $2)
-  on conflict (account) do update set total = totals.total + excluded.total`
 const addMany = `insert into totals select * from unnest($1::text[], $2::bigint[])
   on conflict (account) do update set total = totals.total + excluded.total`
 
@@ -33,12 +30,9 @@ let delays: number[] | undefined
 
 /** The handler. */
 export async function addToTotals(tx: Client, events: readonly { data: Order }[]): Promise<void> {
-  if (writesEach) for (const { data } of events) await tx.query(addOne, [data.account, data.total])
-  else {
-    const sums = new Map<string, number>()
-    for (const { data } of events) sums.set(data.account, (sums.get(data.account) ?? 0) + data.total)
-    await tx.query(addMany, [[...sums.keys()], [...sums.values()]])
-  }
+  const sums = new Map<string, number>()
+  for (const { data } of events) sums.set(data.account, (sums.get(data.account) ?? 0) + data.total)
+  await tx.query(addMany, [[...sums.keys()], [...sums.values()]])
   applied += events.length
   delays?.push(...events.map(({ data }) => monotonicMs() - data.at))
 }
@@ -56,7 +50,7 @@ function commandsOf(tool: Projection) {
     start: (batchSize: number | null): Promise<void> => tool.start(batchSize ?? undefined),
     async rebuild(): Promise<void> {
       applied = 0
-      await tool.rebuild()
+      await tool.rebuild!()
     },
     async publish({ count, atOnce }: { count: number; atOnce: number }): Promise<void> {
       for (let left = count; left > 0; left -= atOnce) await publish(Math.min(left, atOnce))
@@ -67,14 +61,9 @@ function commandsOf(tool: Projection) {
         Array.from({ length: count }, (_, n) => delay((n * 1000) / perSecond).then(() => publish(1))),
       )
     },
-    /** Waits until the handler has had this many events. Returns the process's highest memory meanwhile, in MB. */
-    async reach(count: number): Promise<number> {
-      let rss = 0
-      for (;;) {
-        rss = Math.max(rss, process.memoryUsage.rss())
-        if (applied >= count) return rss / 2 ** 20
-        await delay(20)
-      }
+    /** Waits until the handler has had this many events. */
+    async reach(count: number): Promise<void> {
+      while (applied < count) await delay(20)
     },
     /** Returns the delays since the last call, in ms. None are recorded before the first. */
     takeDelays(): number[] {

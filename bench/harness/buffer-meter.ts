@@ -19,8 +19,6 @@ export interface Meter {
   count(work: () => Promise<unknown>): Promise<Statement[]>
   /** Waits until no webhook is leased, and the role has sent a statement, but none for `ms`. Default: 2 s, longer than a claim is put off. */
   quiet(ms?: number): Promise<void>
-  /** Ends the role's LISTEN connection. */
-  disconnect(): Promise<void>
 }
 
 /** @param nested also lists the statements inside functions, which takes more time */
@@ -31,10 +29,8 @@ export async function openMeter({ url, pool }: Service, nested: boolean): Promis
   await pool.query(`create extension pg_stat_statements;
     create role ${role} superuser login password '${role}';
     alter role ${role} set pg_stat_statements.track = '${nested ? 'all' : 'top'}'`)
-  const direct = new URL(address)
-  direct.searchParams.set('application_name', 'millrace listener')
   return {
-    env: { DATABASE_URL: address.href, DATABASE_URL_UNPOOLED: direct.href },
+    env: { DATABASE_URL: address.href, DATABASE_URL_UNPOOLED: address.href },
     async count(work) {
       await pool.query('select pg_stat_statements_reset()')
       await work()
@@ -53,13 +49,6 @@ export async function openMeter({ url, pool }: Service, nested: boolean): Promis
       await delay(ms)
       if (!(await holdsWithin(300_000, async () => (await pool.query(busy, [role, ms])).rowCount === 0)))
         throw new Error('the process is still busy after five minutes')
-    },
-    async disconnect() {
-      const { rowCount } = await pool.query(
-        `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = $1 and application_name = 'millrace listener'`,
-        [role],
-      )
-      if (rowCount === 0) throw new Error('there is no LISTEN connection')
     },
   }
 }

@@ -30,8 +30,6 @@ export interface Case {
 /** A part of the bench: some cases that share what they stand on. */
 export interface Part {
   name: string
-  /** Its table also shows the figures of `--before`. */
-  keepsEarlierBuild?: boolean
   /** Makes everything ready; the harness calls `close` at the end. */
   open(lab: Lab, options: RunOptions): Promise<OpenPart>
 }

@@ -1,6 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import { buildForwarder } from './forwarder-process.ts'
-import { earlierBuild, type RunOptions } from './options.ts'
+import { lastRelease, type RunOptions } from './options.ts'
 import { installMillrace, installPeer } from './project.ts'
 
 /** A tool in a project of its own, with one set of options. */
@@ -24,15 +23,15 @@ function installOnce(key: string, install: () => Promise<string>): () => Promise
 export const millraceFile = 'apps/millrace.ts'
 
 /** This checkout, and that of `--before`. */
-export function builds({ build, before }: RunOptions): Entrant[] {
-  const entrant = (name: string, checkout: string, prepare?: () => void): Entrant => ({
+export function builds({ before }: RunOptions): Entrant[] {
+  const entrant = (name: string, checkout: string): Entrant => ({
     name,
     settings: '`defineApp()` and `app.job`, without options',
     file: millraceFile,
-    project: installOnce(name, () => (prepare?.(), installMillrace(checkout))),
+    project: installOnce(name, () => installMillrace(checkout)),
   })
-  const own = entrant('Millrace', root, build ? buildForwarder : undefined)
-  return before === undefined ? [own] : [own, entrant(earlierBuild, before)]
+  const own = entrant('Millrace', root)
+  return before === undefined ? [own] : [own, entrant(lastRelease, before)]
 }
 
 function peer(packages: string[], settings: string, variant?: string): Entrant {

@@ -1,7 +1,6 @@
-import { execFileSync, spawn, type ChildProcess } from 'node:child_process'
-import { readFile, rm } from 'node:fs/promises'
+import { spawn, type ChildProcess } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
-import { bundleProcesses } from '../../scripts/bundle-processes.mjs'
 import { cpuMsOf } from './cpu-time.ts'
 import { withKey } from '../../test/support/encryption.ts'
 
@@ -18,18 +17,6 @@ export interface ForwarderProcess {
 }
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
-
-/** Builds dist/, from which forwarders are started: what compiles TypeScript as it loads must not count. */
-export function buildForwarder(): void {
-  execFileSync(process.execPath, ['scripts/build.mjs', '--if-changed'], { cwd: root, stdio: 'inherit' })
-}
-
-/** Builds only the programs in dist/, which takes a second. */
-export async function bundleForwarder(): Promise<void> {
-  // the rest of dist/ may now be older than they are
-  await rm(`${root}dist/.built-from`, { force: true })
-  await bundleProcesses(`${root}dist`)
-}
 
 /** How the files in `deploy/` start Node. */
 export async function deployedNode(): Promise<{ options: string[]; variables: NodeJS.ProcessEnv }> {

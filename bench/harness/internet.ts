@@ -91,18 +91,13 @@ function answering({ arrivals, counts }: Pick<Internet, 'arrivals' | 'counts'>) 
 }
 
 /** Gives each origin a customer with a webhook. */
-export async function addCustomers(
-  base: Base,
-  stream: string,
-  { urls }: Internet,
-  format = 'standard',
-): Promise<void> {
+export async function addCustomers(base: Base, stream: string, { urls }: Internet): Promise<void> {
   await addWebhooks(base, stream, urls[0]!, urls.length, true)
   await base.pool.query(
-    `update millrace.webhooks w set url = given.url, format = $3
+    `update millrace.webhooks w set url = given.url
        from unnest($1::text[], $2::text[]) given (tenant, url)
-       where w.tenant = given.tenant and w.stream_id = (select id from millrace.streams where name = $4)`,
-    [urls.map((_, index) => customer(index + 1)), urls, format, stream],
+       where w.tenant = given.tenant and w.stream_id = (select id from millrace.streams where name = $3)`,
+    [urls.map((_, index) => customer(index + 1)), urls, stream],
   )
 }
 
@@ -113,15 +108,13 @@ export const twoKilobytes = (n: number): string => `{"n":${n},"note":"${filler}"
 
 /**
  * Publishes events of 2 KB for the customers in turn. Each has a key of its own, so none waits for another.
- *
- * @returns how many of them are for healthy endpoints
  */
 export async function publishBacklog(
   { db }: Base,
   stream: string,
   count: number,
   customers: number,
-): Promise<number> {
+): Promise<void> {
   const events = Array.from({ length: count }, (_, n) => ({
     type: 'bench.event',
     key: `k${n}`,
@@ -129,7 +122,6 @@ export async function publishBacklog(
     dataText: twoKilobytes(n),
   }))
   for (let n = 0; n < count; n += 500) await publishEvents(db, stream, events.slice(n, n + 500))
-  return healthyOf(count, customers)
 }
 
 /** How many events of such a backlog are for healthy endpoints. */

@@ -29,10 +29,3 @@ export async function rateOf(
 export async function together(loops: number, work: (loop: number) => Promise<void>): Promise<void> {
   await Promise.all(Array.from({ length: loops }, (_, loop) => work(loop)))
 }
-
-/** How long `work` takes, in seconds. */
-export async function secondsOf(work: () => Promise<unknown>): Promise<number> {
-  const start = performance.now()
-  await work()
-  return (performance.now() - start) / 1000
-}

@@ -8,7 +8,6 @@ import { startWorkerd, withObjects } from '../../test/runtime/workerd/support/wo
 import { declarePriced } from '../priced-app.ts'
 import { addDistance } from './distance.ts'
 import { workerdCpuMs } from './workerd-cpu.ts'
-import { roundTripMs } from './worker.ts'
 import { withKey } from '../../test/support/encryption.ts'
 
 /** Totals since the start, without the requests of the app's users. */
@@ -29,6 +28,8 @@ export interface Metered {
   close(): Promise<void>
 }
 
+/** How far away the database is. */
+const roundTripMs = 20
 const settings = {
   ...withKey,
   MILLRACE_ALLOW_INSECURE_TARGETS: '1',

@@ -8,17 +8,15 @@ export interface RunOptions {
   rounds: number
   /** A smoke test: one round of the smallest sizes, and nothing is kept. */
   quick: boolean
-  /** Also what takes long: growth up to ten million events. */
-  full: boolean
-  /** Whether results, chart and table are written. */
+  /** Whether results and tables are written. */
   keep: boolean
   /** Ids of cases; empty: all. */
   cases: string[]
   /** Names of contestants; empty: all. */
   who: string[]
-  /** Whether this checkout is built before it is installed. */
+  /** Whether this checkout is built first. */
   build: boolean
-  /** A built checkout that is installed, too. */
+  /** A built checkout of the last release, which is measured too. */
   before?: string
   /** Instead of a part's own numbers of customers. */
   customers?: number
@@ -26,8 +24,8 @@ export interface RunOptions {
   statements: boolean
 }
 
-/** The contestant of `--before`. Its figures are printed, but only kept by a part with `keepsEarlierBuild`. */
-export const earlierBuild = 'before'
+/** The contestant of `--before`. */
+export const lastRelease = 'the last release'
 
 /** An empty choice means all. */
 export function isAmong(chosen: readonly string[], name: string): boolean {
@@ -54,14 +52,13 @@ export function readOptions(args: string[], known: readonly string[]): RunOption
   const customers = values.customers === undefined ? undefined : Number(values.customers)
   if (customers !== undefined && !(customers > 0 && customers % 100 === 0))
     fail('--customers takes a multiple of 100.')
-  const { quick, full, case: cases, who, statements } = values
+  const { quick, case: cases, who, statements } = values
   const keep = !quick && rounds >= leastRounds && cases.length + who.length === 0 && customers === undefined
   const before = values.before === undefined ? undefined : resolve(values.before)
   return {
     parts: positionals,
     rounds,
     quick,
-    full,
     keep,
     cases,
     who,
@@ -72,18 +69,16 @@ export function readOptions(args: string[], known: readonly string[]): RunOption
   }
 }
 
-const usage = `Usage: npm run bench -- [part …] [--rounds N] [--full] [--quick]
+const usage = `Usage: npm run bench -- [part …] [--rounds N] [--quick]
   --rounds N  rounds of each case, ${leastRounds} by default and at least, for results to be kept
-  --full      also with ten million events stored
   --quick     a smoke test: one round, small sizes, nothing is judged or kept
   --case ID   only this case, of those whose ids a run prints; repeatable, and nothing is kept
   --who NAME  only this contestant; repeatable, and nothing is kept
-\`installed\` stands for the parts installed-*. They, \`internet\`, \`formats\`, \`delivery\`, \`old-snapshot\`, \`delays\`, \`retention\`, \`worker-costs\`, \`lone-event\`, \`receipts\`, \`reading\`, \`sql-publish\` and \`drain-instructions\` also take:
-  --before DIR  measures that built checkout beside this one
-  --no-build    installs dist/ as it is
-\`buffers\` and \`bad-day\` take these two, and:
+  --before DIR  also measures that built checkout of the last release, in the parts that can
+  --no-build    measures dist/ as it is
+\`installed\` stands for the parts installed-*. \`buffers\` also takes:
   --customers N  only this size, and nothing is kept
-  --statements   prints the costliest statements of each case of \`buffers\`, and of \`old-snapshot\``
+  --statements   prints the costliest statements of each case`
 
 function parse(args: string[]) {
   try {
@@ -93,7 +88,6 @@ function parse(args: string[]) {
       options: {
         rounds: { type: 'string' },
         quick: { type: 'boolean', default: false },
-        full: { type: 'boolean', default: false },
         case: { type: 'string', multiple: true, default: [] },
         who: { type: 'string', multiple: true, default: [] },
         before: { type: 'string' },

@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs'
-import type { EventLog } from './event-log.ts'
 import type { QueuePeer } from './queue-peer.ts'
 import { hasRedis, startRedis } from './redis.ts'
 import type { StepEngine } from './step-engine.ts'
@@ -35,11 +34,6 @@ export async function openQueuePeers(url: string): Promise<QueuePeer[]> {
   const peers: QueuePeer[] = []
   for (const name of queuePeerNames()) peers.push(await openQueuePeer(name, url))
   return peers
-}
-
-/** Opens the event stores of others that are at hand. */
-export async function openEventLogs(url: string): Promise<EventLog[]> {
-  return installed ? [await load<EventLog>('emmett', 'openEmmett', url)] : []
 }
 
 /** Opens each of the engines for steps that are at hand. */

@@ -1,9 +1,7 @@
 /** Another job queue, set up as its documentation recommends for speed. */
 export interface QueuePeer {
   name: string
-  settings: { send: string; batched: string; single: string; inOrder: string }
-  /** Sends one message. */
-  send(data: object): Promise<void>
+  settings: { batched: string; single: string; inOrder: string }
   /** Sends several in one call. */
   sendMany(data: readonly object[]): Promise<void>
   /** Starts ten handlers, with all batching that there is. Returns how to stop them. */

@@ -11,7 +11,6 @@ export interface PartResult {
   startedAt: string
   seconds: number
   rounds: number
-  full: boolean
   machine: Machine
   /** Packages that took part, with their versions. */
   versions: Record<string, string>

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type pg from 'pg'
 import { customer } from './deliveries.ts'
-import { startForwarders, type Forwarder, type Forwarders } from './proxied-forwarders.ts'
+import { startForwarders, type Forwarder } from './named-forwarders.ts'
 import { callApi, openInstallation } from './installation.ts'
 import type { Lab } from './lab.ts'
 import { startScriptedEndpoints, type Answer, type ScriptedEndpoints } from './scripted-endpoints.ts'
@@ -23,7 +23,7 @@ export interface Scene {
   endpoints: ScriptedEndpoints
   /** All events so far. */
   published: Published[]
-  addCustomer(tenant: string, answer?: Answer, ordering?: 'none'): Promise<void>
+  addCustomer(tenant: string, answer?: Answer): Promise<void>
   /** Publishes an event for each key, in one call. */
   publish(tenant: string, keys: string[]): Promise<Published[]>
   /** Publishes 10 events a second for the 50 customers, or for this one, until `stopTraffic`. */
@@ -41,7 +41,7 @@ const customers = 50
 const keysEach = 4
 const trafficEveryMs = 100
 
-export async function openScene(lab: Lab, checkout: string, wanted: Forwarders): Promise<Scene> {
+export async function openScene(lab: Lab, checkout: string, forwarderCount: number): Promise<Scene> {
   const installation = await openInstallation(lab, checkout)
   const { pool } = installation
   const api = await installation.start('serve')
@@ -50,8 +50,8 @@ export async function openScene(lab: Lab, checkout: string, wanted: Forwarders):
   const traffic: Promise<void>[] = []
   let hasTraffic = false
 
-  const addCustomer: Scene['addCustomer'] = (tenant, answer = () => 200, ordering) =>
-    callApi(api, '/v1/webhooks', { stream: 'orders', tenant, ordering, url: endpoints.add(tenant, answer) })
+  const addCustomer: Scene['addCustomer'] = (tenant, answer = () => 200) =>
+    callApi(api, '/v1/webhooks', { stream: 'orders', tenant, url: endpoints.add(tenant, answer) })
 
   async function publish(tenant: string, keys: string[]): Promise<Published[]> {
     const events = keys.map((key, n) => ({ n: published.length + n, tenant, key, at: performance.now() }))
@@ -74,7 +74,7 @@ export async function openScene(lab: Lab, checkout: string, wanted: Forwarders):
   }
 
   for (let n = 0; n < customers; n++) await addCustomer(customer(n))
-  const { forwarders, closeRoutes } = await startForwarders(installation, wanted)
+  const forwarders = await startForwarders(installation, forwarderCount)
   return {
     pool,
     forwarders,
@@ -98,8 +98,6 @@ export async function openScene(lab: Lab, checkout: string, wanted: Forwarders):
     },
     close: () =>
       stopTraffic().finally(async () => {
-        // first, because a socket that is reset while it ends would keep this process alive
-        await closeRoutes()
         await installation.close()
         endpoints.close()
       }),

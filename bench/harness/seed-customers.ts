@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto'
 import type pg from 'pg'
-import { customer } from './deliveries.ts'
 import { payloadText } from './load.ts'
 
 /** Customers are numbered from 1, and have a webhook each. */
@@ -12,8 +11,7 @@ export interface Population {
 
 export const eventsEach = 20
 export const webhookOf = (n: number): string => `wh_${md5(String(n)).slice(0, 20)}`
-export const secretOf = (n: number): string => `whsec_${md5(customer(n))}`
-export const isDisabled = (n: number): boolean => n % 20 === 0
+const isDisabled = (n: number): boolean => n % 20 === 0
 export const isFailing = (n: number): boolean => n % 20 === 10
 
 const md5 = (text: string): string => createHash('md5').update(text).digest('hex')

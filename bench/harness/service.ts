@@ -1,12 +1,11 @@
 import { once } from 'node:events'
-import { createServer, type IncomingHttpHeaders, type Server } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { bundleForwarder } from './forwarder-process.ts'
 import { callApi, openInstallation, type Installation } from './installation.ts'
 import type { Lab } from './lab.ts'
-import { earlierBuild, isAmong, type RunOptions } from './options.ts'
+import { lastRelease, type RunOptions } from './options.ts'
 import { isFailing, seedCustomers, type Population } from './seed-customers.ts'
 
 /** An installation full of customers, and their endpoints. */
@@ -19,14 +18,12 @@ export interface Service extends Installation, Population {
 /** They answer at once: failing customers with 500, and the others with 200. */
 interface Endpoints {
   requests: number
-  onRequest?(customer: number, body: string, headers: IncomingHttpHeaders): void
 }
 
-/** The name and the folder of each checkout that takes part. Builds the programs of this one. */
-export async function prepareCheckouts({ before, build, who }: RunOptions): Promise<[string, string][]> {
-  if (build && isAmong(who, 'Millrace')) await bundleForwarder()
+/** The name and the folder of each checkout that takes part. */
+export function checkoutsOf({ before }: RunOptions): [string, string][] {
   const own = fileURLToPath(new URL('../..', import.meta.url))
-  return Object.entries({ Millrace: own, ...(before && { [earlierBuild]: before }) })
+  return Object.entries({ Millrace: own, ...(before && { [lastRelease]: before }) })
 }
 
 export async function openService(lab: Lab, checkout: string, population: Population): Promise<Service> {
@@ -54,11 +51,8 @@ export async function openService(lab: Lab, checkout: string, population: Popula
 async function serveEndpoints(endpoints: Endpoints): Promise<Server> {
   const server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
     const customer = Number(request.url!.slice(1))
-    let body = ''
-    request.on('data', (bytes: Buffer) => (body += bytes.toString()))
-    request.on('end', () => {
+    request.resume().on('end', () => {
       endpoints.requests++
-      endpoints.onRequest?.(customer, body, request.headers)
       response.writeHead(isFailing(customer) ? 500 : 200).end()
     })
   })

@@ -6,8 +6,6 @@
 //
 // - A poll is one round of all loops, also those for schedules and queues. The process is frozen between two rounds.
 // - Polls and requests are repeated until their sessions are warm. The figure is the median of the last five.
-// - Before a reconnect, the forwarder delivers 1,000 events, or a burst of 10,000. While it is disconnected, one customer seeks to the
-//   stream's start. Its deliveries count, too.
 // - A start follows a forwarder that has delivered 1,000 events, and was killed. Before the very first start, none has ever run.
 // - After the outage, four fifths of the customers have a due retry, but at most 20,000.
 // - The WAL has no page images. Postgres writes one at a page's first change after a checkpoint, so they depend on the time, not on the work.
@@ -18,15 +16,8 @@ import { customer } from '../harness/deliveries.ts'
 import type { ForwarderProcess } from '../harness/forwarder-process.ts'
 import { callApi } from '../harness/installation.ts'
 import { payload } from '../harness/load.ts'
-import {
-  activeOf,
-  eventsEach,
-  healthyOf,
-  seedRetries,
-  webhookOf,
-  type Population,
-} from '../harness/seed-customers.ts'
-import { holdsWithin, openService, prepareCheckouts, type Service } from '../harness/service.ts'
+import { activeOf, healthyOf, seedRetries, webhookOf, type Population } from '../harness/seed-customers.ts'
+import { holdsWithin, openService, checkoutsOf, type Service } from '../harness/service.ts'
 
 type Site = Service & Meter
 /** A forwarder in one of its modes, or the API. */
@@ -52,18 +43,11 @@ const retriesOf = (customers: number): number => Math.min(0.8 * customers, 20_00
 
 const scenarios: Scenario[] = [
   { id: 'first-start', title: 'the very first start', measure: async (_, firstStart) => firstStart },
-  { id: 'metrics', title: '/metrics', measure: (site) => request(site, 'listening', '/metrics') },
-  { id: 'overview', title: 'the overview', measure: (site) => request(site, 'serving', '/v1/overview') },
+  { id: 'metrics', title: '/metrics', measure: metrics },
   { id: 'doctor', title: 'doctor', measure: doctor },
   { id: 'idle-poll', title: 'an idle poll', measure: (site) => poll(site, 0) },
   { id: 'polled-event', title: 'a lone event, polled', measure: (site) => poll(site, 1) },
   { id: 'restart', title: 'a start', measure: restart },
-  {
-    id: 'reconnect',
-    title: 'a reconnect, with one customer behind',
-    measure: (site) => reconnect(site, 1_000),
-  },
-  { id: 'burst-reconnect', title: 'the same, after a burst', measure: (site) => reconnect(site, 10_000) },
   { id: 'due-retries', title: 'each due retry after an outage', per: retriesOf, measure: dueRetries },
   {
     id: 'to-all',
@@ -128,8 +112,10 @@ async function restart(site: Site): Promise<Statement[]> {
   return start(site)
 }
 
-function request(site: Site, kind: Kind, path: string): Promise<Statement[]> {
-  return withProcess(site, kind, (api) => whenWarm(2, () => site.count(() => callApi(api, path))))
+function metrics(site: Site): Promise<Statement[]> {
+  return withProcess(site, 'listening', (api) =>
+    whenWarm(2, () => site.count(() => callApi(api, '/metrics'))),
+  )
 }
 
 function doctor(site: Site): Promise<Statement[]> {
@@ -146,16 +132,6 @@ function poll(site: Site, events: number): Promise<Statement[]> {
       return site.count(() => deliver(site, events, () => process.kill(pid, 'SIGCONT'), 300))
     }),
   )
-}
-
-function reconnect(site: Site, events: number): Promise<Statement[]> {
-  return withProcess(site, 'listening', async ({ pid }) => {
-    await deliver(site, events, () => publish(site, events))
-    process.kill(pid, 'SIGSTOP')
-    await site.disconnect()
-    await site.post(`/v1/webhooks/${webhookOf(1)}/seek`, { offset: 0 })
-    return site.count(() => deliver(site, eventsEach, () => process.kill(pid, 'SIGCONT')))
-  })
 }
 
 function dueRetries(site: Site): Promise<Statement[]> {
@@ -179,7 +155,7 @@ function toAll(site: Site): Promise<Statement[]> {
 export const buffers: Part = {
   name: 'buffers',
   async open(lab, options) {
-    const checkouts = await prepareCheckouts(options)
+    const checkouts = checkoutsOf(options)
     const sizes = options.customers ? [options.customers] : options.quick ? [500] : [500, 50_000]
     const services: Service[] = []
     await lab.setPageImages(false)

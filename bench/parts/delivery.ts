@@ -11,7 +11,7 @@ import type { Case, Contestant, Part, Sample } from '../harness/case.ts'
 import { addWebhooks, publishKeyed, removeWebhooks, startEngine } from '../harness/deliveries.ts'
 import type { Base, Lab } from '../harness/lab.ts'
 import { payloadText } from '../harness/load.ts'
-import { earlierBuild } from '../harness/options.ts'
+import { lastRelease } from '../harness/options.ts'
 
 interface Load {
   webhooks: number
@@ -42,19 +42,16 @@ function bare({ receiver }: Lab, { webhooks, events, concurrency }: Load): Conte
  * Delivers a backlog: from the start of the engine to the last receipt.
  *
  * @param ofCustomers each webhook belongs to a customer, and gets `events` of its own
- * @param change makes the webhooks other than they are by default
  */
 export async function deliverBacklog(
   base: Base,
   lab: Lab,
   load: Omit<Load, 'concurrency'>,
   ofCustomers = false,
-  change?: (base: Base) => Promise<void>,
 ): Promise<Sample> {
   const stream = `bench-${crypto.randomUUID()}`
   const count = load.webhooks * load.events
   await addWebhooks(base, stream, lab.receiver.url, load.webhooks, ofCustomers)
-  await change?.(base)
   if (ofCustomers) await publishKeyed(base, stream, count, load.webhooks)
   else await publishKeyed(base, stream, load.events)
   const { done } = await lab.receiver.expect(count)
@@ -113,7 +110,7 @@ export const delivery: Part = {
             'the engine with its defaults, timed from its start; so many that its connections, LISTEN and claim are a small part, and the same for both',
           measure: () => deliverBacklog(base, lab, load),
         },
-        ...(earlier ? [{ name: earlierBuild, measure: () => earlier.deliver(load) }] : []),
+        ...(earlier ? [{ name: lastRelease, measure: () => earlier.deliver(load) }] : []),
         bare(lab, load),
       ],
     }))

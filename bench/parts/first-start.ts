@@ -3,7 +3,7 @@
 // Each starts on an empty data folder and with an empty temporary folder, where compilers keep their caches. So each
 // creates a cluster and migrates it. The figure is the CPU time until the welcome is printed: of npm, Node, Postgres
 // and all their children, also those that have ended. Only Linux tells that.
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,7 +12,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { readPostmaster } from '../../src/postgres/embedded/postmaster.ts'
 import type { Contestant, Part, Sample } from '../harness/case.ts'
-import { earlierBuild } from '../harness/options.ts'
+import { lastRelease } from '../harness/options.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 /** The unit of the times in /proc/PID/stat. */
@@ -80,14 +80,12 @@ export const firstStart: Part = {
   async open(_lab, { before }) {
     const close = async (): Promise<void> => {}
     if (process.platform !== 'linux') return { cases: [], notes: ['It is measured on Linux only.'], close }
-    // as `npm install` does
-    execFileSync(process.execPath, ['scripts/build.mjs', '--if-changed'], { cwd: root, stdio: 'inherit' })
     const contestants: Contestant[] = [
       { name: 'Millrace', measure: () => startOnce(root, ['npm', 'start', '--']) },
       { name: 'millrace dev', measure: () => startOnce(root, ['node', 'dist/src/cli/main.js', 'dev']) },
     ]
     if (before !== undefined)
-      contestants.push({ name: earlierBuild, measure: () => startOnce(before, ['npm', 'start', '--']) })
+      contestants.push({ name: lastRelease, measure: () => startOnce(before, ['npm', 'start', '--']) })
     const title = 'a first `npm start`, until its welcome'
     return { cases: [{ id: 'first-start', title, units: { cpu: 'CPU ms' }, contestants }], close }
   },

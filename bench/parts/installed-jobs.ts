@@ -68,21 +68,21 @@ function finishedCase(lab: Lab, options: RunOptions, place: Place, id: keyof typ
 }
 
 /** The others have no events, so they send two jobs, of which one makes the request. */
-function eventCase(lab: Lab, options: RunOptions, place: Place): Case {
+function eventCase(lab: Lab, options: RunOptions): Case {
   const about = {
     id: 'event',
     title: 'a publish in a business transaction, until its job and its webhook are done',
     units: { rate: 'events/s', ...cpuUnits, perCpu },
   }
-  return siteCase(lab, place, about, [...builds(options), pgBoss, graphileBatching], async (site) => {
+  return siteCase(lab, 'near', about, [...builds(options), pgBoss, graphileBatching], async (site) => {
     const program = await site.run({ webhookUrl: lab.receiver.url })
     await program.ask('start')
     async function publish(count: number): Promise<Sample> {
       const { done } = await lab.receiver.expect(count)
       return withoutTrips(await measureLoad(site, program, { kind: 'publish', client: 'pg', count }, done))
     }
-    await publish(warmUpCount(place, options))
-    return () => publish(place === 'near' ? 600 : 320)
+    await publish(warmUpCount('near', options))
+    return () => publish(600)
   })
 }
 
@@ -113,8 +113,7 @@ export const installedJobs: Part = {
     cases: (['near', 'far'] as const).flatMap((place) => [
       finishedCase(lab, options, place, 'jobs'),
       finishedCase(lab, options, place, 'jobs-tx'),
-      ...(place === 'near' ? [finishedCase(lab, options, place, 'jobs-keyed')] : []),
-      eventCase(lab, options, place),
+      ...(place === 'near' ? [finishedCase(lab, options, place, 'jobs-keyed'), eventCase(lab, options)] : []),
       startCase(lab, options, place),
     ]),
     close: async () => {},

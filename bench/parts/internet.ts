@@ -13,7 +13,6 @@ import { defaultEngineSettings } from '../../src/webhooks/engine/limits/settings
 import type { OpenPart, Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'
 import {
-  bundleForwarder,
   startForwarderProcess,
   startSendingProcess,
   type ForwarderProcess,
@@ -27,7 +26,7 @@ import {
   type Internet,
 } from '../harness/internet.ts'
 import type { Lab } from '../harness/lab.ts'
-import { earlierBuild } from '../harness/options.ts'
+import { lastRelease } from '../harness/options.ts'
 
 /** From the moment a new process is ready until the last event has reached a healthy endpoint. */
 async function watch(sender: ForwarderProcess, internet: Internet, events: number): Promise<Sample> {
@@ -73,7 +72,6 @@ export const internetPart: Part = {
   async open(lab, { quick, before }): Promise<OpenPart> {
     if (process.platform !== 'linux')
       return { cases: [], notes: ['This part runs on Linux only.'], close: async () => {} }
-    await bundleForwarder()
     const [origins, events] = quick ? [100, 300] : [2_000, 12_000]
     const internet = await startInternet(origins)
     return {
@@ -100,7 +98,7 @@ export const internetPart: Part = {
             },
             ...(before === undefined
               ? []
-              : [{ name: earlierBuild, measure: () => forward(lab, internet, events, before) }]),
+              : [{ name: lastRelease, measure: () => forward(lab, internet, events, before) }]),
           ],
         },
       ],

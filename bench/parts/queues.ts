@@ -1,13 +1,12 @@
-// P7: send by the thousand, then work with ten handlers, with all batching that there is. P8: claim one, ack one.
+// P8: claim one, ack one, with ten workers.
 //
-// graphile-worker can pause for several seconds, which makes P7's ratio of that round too large. In P8, Millrace's
-// loops share statements.
+// Millrace's loops share statements. Each tool first works off 10,000 messages that aren't timed.
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import type { Case, Contestant, Part } from '../harness/case.ts'
 import { addDistance, type Distance } from '../harness/distance.ts'
 import type { Base, Lab } from '../harness/lab.ts'
-import { payload, secondsOf } from '../harness/load.ts'
+import { payload } from '../harness/load.ts'
 import { openQueuePeer, openQueuePeers, queuePeerNames } from '../harness/peers.ts'
 import { createTally, workUntil, type Handle, type QueuePeer, type Stop } from '../harness/queue-peer.ts'
 
@@ -24,12 +23,10 @@ function millracePeer(millrace: Millrace): QueuePeer {
   return {
     name: 'Millrace',
     settings: {
-      send: 'send; sendMany',
       batched: `work with concurrency ${workers}, prefetch 500`,
       inOrder: `one key; work with concurrency ${workers}`,
       single: `${workers} loops of claim and ack, which share statements where they are under way at once`,
     },
-    send: async (data) => void (await queue.send({ data })),
     sendMany: async (many) => void (await queue.sendMany(many.map((data) => ({ data })))),
     start: (handle) => start(handle, { prefetch: 500 }),
     async workInOrder(many) {
@@ -93,18 +90,6 @@ async function sendAll(peer: QueuePeer, count: number): Promise<void> {
   }
 }
 
-function batched(peer: QueuePeer, count: number): Contestant {
-  return {
-    name: peer.name,
-    settings: peer.settings.batched,
-    async measure() {
-      const sending = await secondsOf(() => sendAll(peer, count))
-      const { rate } = await workUntil(count, (handle) => peer.start(handle))
-      return { send: count / sending, work: rate, both: count / (sending + count / rate) }
-    },
-  }
-}
-
 function single(peer: QueuePeer, count: number): Contestant {
   return {
     name: peer.name,
@@ -121,20 +106,17 @@ export const queues: Part = {
   async open(lab, { quick }) {
     const base = await lab.openBase('queues')
     const peers = [millracePeer(createMillrace({ db: base.db })), ...(await openQueuePeers(base.url))]
-    const many = quick ? 1000 : 10_000
+    const warmUp = quick ? 100 : 10_000
+    for (const peer of peers) {
+      await sendAll(peer, warmUp)
+      await workUntil(warmUp, (handle) => peer.start(handle))
+    }
     const few = quick ? 200 : 1000
-    const perSecond = 'messages/s'
     const cases: Case[] = [
-      {
-        id: 'work-batched',
-        title: `send ${many.toLocaleString('en')} by the thousand, then work with ${workers} handlers`,
-        units: { send: perSecond, work: perSecond, both: perSecond },
-        contestants: peers.map((peer) => batched(peer, many)),
-      },
       {
         id: 'work-single',
         title: `claim one, ack one, ${workers} workers`,
-        units: { rate: perSecond },
+        units: { rate: 'messages/s' },
         contestants: peers.map((peer) => single(peer, few)),
       },
     ]

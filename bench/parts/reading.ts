@@ -21,7 +21,7 @@ import type { Lab } from '../harness/lab.ts'
 import { payloadText } from '../harness/load.ts'
 import { eventsEach, seedCustomers, webhookOf } from '../harness/seed-customers.ts'
 import { seedNote } from '../harness/seed.ts'
-import { prepareCheckouts } from '../harness/service.ts'
+import { checkoutsOf } from '../harness/service.ts'
 
 interface Site extends Installation {
   checkout: string
@@ -134,9 +134,8 @@ function reader(name: string, site: Site, read: Read, times: number): Contestant
 
 export const reading: Part = {
   name: 'reading',
-  keepsEarlierBuild: true,
   async open(lab, options): Promise<OpenPart> {
-    const checkouts = await prepareCheckouts(options)
+    const checkouts = checkoutsOf(options)
     const customers = options.quick ? 100 : 1_000
     const sites = await Promise.all(checkouts.map(([, checkout]) => openSite(lab, checkout, customers)))
     const folder = await mkdtemp(join(tmpdir(), 'millrace-bench-'))

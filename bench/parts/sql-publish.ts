@@ -7,7 +7,7 @@
 import type { Case, Contestant, OpenPart, Part } from '../harness/case.ts'
 import { watchPostgres } from '../harness/cpu-time.ts'
 import { openInstallation, type Installation } from '../harness/installation.ts'
-import { prepareCheckouts } from '../harness/service.ts'
+import { checkoutsOf } from '../harness/service.ts'
 
 /** The arguments of one event as SQL, and the rest of the query. */
 interface Load {
@@ -56,7 +56,7 @@ function sending(name: string, { pool }: Installation, text: string, load: Load)
 export const sqlPublish: Part = {
   name: 'sql-publish',
   async open(lab, options): Promise<OpenPart> {
-    const checkouts = await prepareCheckouts(options)
+    const checkouts = checkoutsOf(options)
     const sites = await Promise.all(checkouts.map(([, checkout]) => openInstallation(lab, checkout)))
     for (const { pool } of sites)
       await pool.query('create table bare (like millrace.events including all); create sequence bare_offset')

@@ -19,12 +19,10 @@ export async function openBullMq(url: string): Promise<QueuePeer> {
   return {
     name: 'bullmq',
     settings: {
-      send: `add; addBulk for many; removeOnComplete; ${redisDurability}`,
       batched: `a worker of concurrency 100, which it recommends for short jobs; ${redisDurability}`,
       single,
       inOrder: `a worker of concurrency 1, because groups need BullMQ Pro; ${redisDurability}`,
     },
-    send: async (data) => void (await jobs.add(queue, data)),
     sendMany,
     start: (handle) => start(100, handle),
     workInOrder: (many) => sendMany(many).then(() => workUntil(many.length, (handle) => start(1, handle))),

@@ -32,12 +32,10 @@ export async function openGraphileWorker(url: string): Promise<QueuePeer> {
   return {
     name: 'graphile-worker',
     settings: {
-      send: 'addJob; addJobs for many; 20 connections',
       batched: `concurrentJobs ${workers}, localQueue.size 500, completeJobBatchDelay 0, failJobBatchDelay 0`,
       inOrder: 'one queueName; concurrentJobs 1, pollInterval 1',
       single: `concurrentJobs ${workers}, no local queue, no batches`,
     },
-    send: async (data) => void (await utils.addJob(task, data)),
     sendMany: async (many) =>
       void (await utils.addJobs(many.map((payload) => ({ identifier: task, payload })))),
     start: (handle) => start(handle, batching),

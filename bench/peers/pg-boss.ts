@@ -14,12 +14,10 @@ export async function openPgBoss(url: string): Promise<QueuePeer> {
   return {
     name: 'pg-boss',
     settings: {
-      send: 'send; insert for many',
       batched: `work with localConcurrency ${workers}, batchSize ${batchSize}, burstWhenBatchFull`,
       inOrder: 'key_strict_fifo with one singletonKey; a loop of fetch and complete',
       single: `${workers} loops of fetch and complete`,
     },
-    send: async (data) => void (await boss.send(queue, data)),
     sendMany: async (many) =>
       void (await boss.insert(
         queue,

@@ -49,6 +49,7 @@ function growth(of: Medians): Quote[] {
     '`millrace doctor`': 'doctor',
     'the first start of a forwarder': 'first-start',
   }
+  const [trickle] = of('receipts-trickle', 'bytes')
   return [
     ...Object.entries(rows).map(([words, id]): Quote => [
       `${words} | # | # |`,
@@ -64,6 +65,10 @@ function growth(of: Medians): Quote[] {
       ...inMs([...of('webhooks-300', 'postgres'), ...of('webhooks-busy', 'postgres')]),
     ],
     ['carried # events a second', ...of('event', 'rate')],
+    [
+      'about # bytes at a trickle, and # in a burst. So a million deliveries a day can take # GB',
+      ...rounded([trickle!, ...of('receipts-tens', 'bytes'), (30 * trickle!) / 1000]),
+    ],
   ]
 }
 
@@ -119,4 +124,15 @@ export function quotesOf(results: readonly PartResult[]): Record<string, Quote[]
     'README.md': readme(of),
     'docs/choosing/performance.md': [webhooks, growth, transactions, jobs].flatMap((topic) => topic(of)),
   }
+}
+
+/** Writes the version and the machine into the first paragraph of docs/choosing/performance.md. */
+export function withOrigin(page: string, { version, machine }: PartResult): string {
+  const line = /^All figures on this page are for .*$/m
+  if (!line.test(page)) throw new Error("The page doesn't name its version. Update bench/report/quotes.ts.")
+  const [node, postgres] = [machine.node.slice(1), machine.postgres].map((text) => Number.parseInt(text))
+  return page.replace(
+    line,
+    `All figures on this page are for Millrace ${version}, and come from one machine. On it, Node ${node}, Postgres ${postgres} and the endpoints share ${machine.cores} cores (${machine.cpu}).`,
+  )
 }

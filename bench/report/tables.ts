@@ -2,9 +2,8 @@ import { table } from '../../scripts/markdown.ts'
 import { compact } from '../harness/format.ts'
 import type { PartResult } from '../harness/results.ts'
 import { spread } from '../harness/stats.ts'
-import { machineOf } from './machines.ts'
 import { goalRows, measuredRows, peerOf, peersAhead, type Measured, type Row } from './rows.ts'
-import { comparisons, furtherRows, partFiles, topics } from './topics.ts'
+import { comparisons, furtherRows, topics } from './topics.ts'
 import { valueText } from './verdict-text.ts'
 
 const queues = ['pg-boss', 'graphile-worker', 'BullMQ']
@@ -25,13 +24,13 @@ export function comparisonTable(rows: readonly Row[], results: readonly PartResu
     ratioText(one, 'the best'),
   ])
   const head = ['', 'Millrace', 'pg-boss', 'graphile-worker', 'BullMQ on Postgres', 'ratio']
-  return `${table(head, cells)}\n\nPart, version and machine: ${sourceOf(measured[0]!.result, results)}.`
+  return `${table(head, cells)}\n\nFrom the part ${linkTo(measured[0]!.result.part)}.`
 }
 
 /** The rows of some parts, in the order of the parts. */
 export function topicTable(parts: readonly string[], results: readonly PartResult[]): string {
   const cells = topicRows(parts, results).map((one, n, all) => [
-    one.result === all[n - 1]?.result ? '' : sourceOf(one.result, results),
+    one.result === all[n - 1]?.result ? '' : linkTo(one.result.part),
     one.what,
     `${one.verdicts.some(({ goal }) => goal.against !== null) ? compact(one.own.median) : valueText({ value: one.own })} ${one.unit}${transactionsText(one, 'Millrace')}`,
     one.others
@@ -41,9 +40,7 @@ export function topicTable(parts: readonly string[], results: readonly PartResul
   ])
   const missing = parts.filter((name) => !results.some(({ part }) => part === name))
   return [
-    ...(cells.length > 0
-      ? [table(['part, version, machine', 'what', 'Millrace', 'beside', 'ratio'], cells)]
-      : []),
+    ...(cells.length > 0 ? [table(['part', 'what', 'Millrace', 'beside', 'ratio'], cells)] : []),
     ...(missing.length > 0 ? [`No run is kept of ${missing.map(linkTo).join(' or ')}.`] : []),
   ].join('\n\n')
 }
@@ -74,14 +71,8 @@ function topicRows(parts: readonly string[], results: readonly PartResult[]): Me
   const rows = [...goalRows, ...furtherRows].filter(
     (one) => !compared.some((other) => other.case === one.case && other.metric === one.metric),
   )
-  const measured = measuredRows(rows, results).map(likeWithLike)
+  const measured = measuredRows(rows, results)
   return parts.flatMap((part) => measured.filter(({ result }) => result.part === part))
-}
-
-/** An event is less work than a job, so `publish` isn't shown beside a job queue's `send`. */
-function likeWithLike(one: Measured): Measured {
-  if (one.result.part !== 'publish') return one
-  return { ...one, others: one.others.filter(({ name }) => !queues.includes(peerOf(name) ?? '')) }
 }
 
 /** Outside the comparisons, BullMQ runs on Redis. */
@@ -98,11 +89,6 @@ function ratioText({ verdicts }: Measured, best: string): string {
   return [...new Set(ratios)].join('; ')
 }
 
-/** The part, Millrace's version and the machine. */
-export function sourceOf(result: PartResult, results: readonly PartResult[]): string {
-  return `${linkTo(result.part)}, ${result.version}, ${machineOf(result, results)}`
-}
-
 function linkTo(part: string): string {
-  return `[${part}](parts/${partFiles[part] ?? part}.ts)`
+  return `[${part}](parts/${part}.ts)`
 }

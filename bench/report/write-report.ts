@@ -2,31 +2,26 @@ import { execFileSync } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import type { PartResult } from '../harness/results.ts'
-import { chartGrowth } from './chart-growth.ts'
 import { withFigures } from './copy-figures.ts'
 import { withCostTable } from './cost-table.ts'
-import { machinesTable } from './machines.ts'
 import { withBlock } from './markdown.ts'
-import { quotesOf } from './quotes.ts'
-import { comparisonTable, peersAheadList, sourceOf, topicTable } from './tables.ts'
+import { assertOneOrigin, originText } from './origin.ts'
+import { quotesOf, withOrigin } from './quotes.ts'
+import { comparisonTable, peersAheadList, topicTable } from './tables.ts'
 import { comparisons, topics } from './topics.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const readme = new URL('../README.md', import.meta.url)
 
-/** Writes the tables into bench/README.md between their marks, draws the chart, and updates the pages that quote a figure. */
+/** Writes the tables into bench/README.md between their marks, and updates the pages that quote a figure. */
 export async function writeReport(results: readonly PartResult[]): Promise<void> {
+  assertOneOrigin(results)
   const blocks = [
+    ['origin', originText(results)],
     ...Object.entries(comparisons).map(([name, rows]) => [name, comparisonTable(rows, results)]),
     ...Object.entries(topics).map(([name, parts]) => [name, topicTable(parts, results)]),
     ['ahead', peersAheadList(results)],
-    ['machines', machinesTable(results)],
   ]
-  const growth = results.find(({ part }) => part === 'growth')
-  if (growth !== undefined) {
-    await writeFile(new URL('../results/growth.svg', import.meta.url), chartGrowth(growth.cases))
-    blocks.push(['growth', `Part, version and machine: ${sourceOf(growth, results)}.`])
-  }
   const page = await readFile(readme, 'utf8')
   await writeFile(
     readme,
@@ -41,6 +36,6 @@ async function writeManual(results: readonly PartResult[]): Promise<void> {
   const pages = quotesOf(results)
   for (const [path, quotes] of Object.entries(pages)) await change(path, (page) => withFigures(page, quotes))
   const costs = results.find(({ part }) => part === 'costs')!
-  await change('docs/choosing/performance.md', (page) => withCostTable(page, costs))
+  await change('docs/choosing/performance.md', (page) => withOrigin(withCostTable(page, costs), costs))
   execFileSync('npx', ['oxfmt', ...Object.keys(pages)], { cwd: root, shell: process.platform === 'win32' })
 }

@@ -3,7 +3,8 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { readResults } from '../../../bench/harness/results.ts'
 import { withFigures } from '../../../bench/report/copy-figures.ts'
-import { quotesOf } from '../../../bench/report/quotes.ts'
+import { assertOneOrigin } from '../../../bench/report/origin.ts'
+import { quotesOf, withOrigin } from '../../../bench/report/quotes.ts'
 import { root } from './support/code-blocks.ts'
 
 it.each(Object.entries(quotesOf(await readResults())))(
@@ -22,6 +23,28 @@ it('quotes one machine and one version, and the page of figures names both', asy
   const page = readFileSync(join(root, 'docs/choosing/performance.md'), 'utf8')
   expect(page).toContain(`Millrace ${version}`)
   expect(page).toContain(machine.cpu)
+})
+
+it("writes a result's version and machine into the page of figures", async () => {
+  const [result] = await readResults()
+  const machine = { ...result!.machine, cpu: 'Chip', cores: 8, node: 'v26.1.0', postgres: '19.2 on arm' }
+  const page = '# Title\n\nAll figures on this page are for another version.\nYour rates will differ.'
+  expect(withOrigin(page, { ...result!, version: '7.0.0', machine })).toBe(
+    '# Title\n\nAll figures on this page are for Millrace 7.0.0, and come from one machine. On it, Node 26, Postgres 19 and the endpoints share 8 cores (Chip).\nYour rates will differ.',
+  )
+  expect(() => withOrigin('# Title', result!)).toThrow("doesn't name its version")
+})
+
+it('refuses a report that mixes versions or machines, and names the parts to run again', async () => {
+  const [result] = await readResults()
+  const newest = { ...result!, startedAt: '2100-01-01T00:00:00.000Z' }
+  const alike = { ...result!, machine: { ...result!.machine, loadBefore: 99 } }
+  const older = { ...result!, part: 'older', version: '0.0.1' }
+  const elsewhere = { ...result!, part: 'elsewhere', machine: { ...result!.machine, cpu: 'Chip' } }
+  expect(() => assertOneOrigin([alike, newest])).not.toThrow()
+  expect(() => assertOneOrigin([older, alike, newest, elsewhere])).toThrow(
+    '`npm run bench -- older elsewhere`',
+  )
 })
 
 it('replaces the figures of a passage, and nothing around them', () => {
