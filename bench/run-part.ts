@@ -1,6 +1,5 @@
 // The process of one part, with a Postgres of its own. It sends its result to run.ts.
 import { version } from '../src/base/api/version.ts'
-import type { Part } from './harness/case.ts'
 import { openLab, type Lab } from './harness/lab.ts'
 import { describeMachine, readVersions } from './harness/machine.ts'
 import { measureCase } from './harness/measure.ts'
@@ -8,10 +7,11 @@ import { isAmong, type RunOptions } from './harness/options.ts'
 import type { PartResult } from './harness/results.ts'
 import { parts } from './parts/parts.ts'
 
-async function runPart(part: Part, lab: Lab, options: RunOptions): Promise<PartResult> {
+async function runPart(name: string, lab: Lab, options: RunOptions): Promise<PartResult> {
+  const part = await parts[name]!()
   const machine = describeMachine(lab.postgresVersion)
   const [startedAt, start] = [new Date().toISOString(), performance.now()]
-  console.log(`\n${part.name}`)
+  console.log(`\n${name}`)
   const open = await part.open(lab, options)
   const cases = []
   for (const one of open.cases.filter(({ id }) => isAmong(options.cases, id))) {
@@ -21,9 +21,9 @@ async function runPart(part: Part, lab: Lab, options: RunOptions): Promise<PartR
   }
   await open.close()
   const seconds = Math.round((performance.now() - start) / 1000)
-  console.log(`\n  ${part.name} took ${seconds} s.`)
+  console.log(`\n  ${name} took ${seconds} s.`)
   return {
-    part: part.name,
+    part: name,
     version,
     startedAt,
     seconds,
@@ -49,6 +49,7 @@ function end(error?: unknown): void {
 
 for (const event of ['SIGTERM', 'disconnect']) process.on(event, () => end())
 for (const event of ['uncaughtException', 'unhandledRejection']) process.on(event, end)
-const part = parts.find(({ name }) => name === process.argv[2])!
 const options = JSON.parse(process.argv[3]!) as RunOptions
-opening.then((lab) => runPart(part, lab, options)).then((result) => process.send!(result, () => end()), end)
+opening
+  .then((lab) => runPart(process.argv[2]!, lab, options))
+  .then((result) => process.send!(result, () => end()), end)

@@ -11,7 +11,7 @@ import { verdictLines } from './report/verdict-text.ts'
 import { writeReport } from './report/write-report.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const names = parts.map(({ name }) => name)
+const names = Object.keys(parts)
 const options = readOptions(process.argv.slice(2), names)
 const start = performance.now()
 const stopping = new AbortController()

@@ -29,7 +29,6 @@ export interface Case {
 
 /** A part of the bench: some cases that share what they stand on. */
 export interface Part {
-  name: string
   /** Makes everything ready; the harness calls `close` at the end. */
   open(lab: Lab, options: RunOptions): Promise<OpenPart>
 }

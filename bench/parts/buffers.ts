@@ -153,7 +153,6 @@ function toAll(site: Site): Promise<Statement[]> {
 }
 
 export const buffers: Part = {
-  name: 'buffers',
   async open(lab, options) {
     const checkouts = checkoutsOf(options)
     const sizes = options.customers ? [options.customers] : options.quick ? [500] : [500, 50_000]

@@ -85,7 +85,6 @@ function chain(queues: Alone[], count: number): Case {
 }
 
 export const bursts: Part = {
-  name: 'bursts',
   async open(lab, { quick }) {
     const far: Alone[] = []
     for (const name of queueNames()) far.push(await openAlone(lab, name, 'chain', roundTripMs))

@@ -135,7 +135,6 @@ function caseOf(
 }
 
 export const consumersPart: Part = {
-  name: 'consumers',
   async open(lab, { quick }) {
     const sized = (count: number): number => (quick ? count / 10 : count)
     async function withBacklog(tool: Tool): Promise<Site> {

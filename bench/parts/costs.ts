@@ -93,7 +93,6 @@ async function openApp(lab: Lab, name: string, start: Start): Promise<[Metered, 
 }
 
 export const costs: Part = {
-  name: 'costs',
   async open(lab, { quick }) {
     const [writes, batch, seconds] = quick ? [1, 10, 2] : [5, 100, 8]
     const functions = await openApp(lab, 'costs-functions', startMeteredFunctions)

@@ -47,7 +47,6 @@ async function idle(base: Base, lab: Lab, count: number): Promise<Sample> {
 }
 
 export const customers: Part = {
-  name: 'customers',
   async open(lab, { quick }) {
     const base = await lab.openBase('customers')
     const [many, idleOnes] = quick ? [100, 100] : [10_000, 100_000]

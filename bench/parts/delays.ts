@@ -145,7 +145,6 @@ async function playTogether(lab: Lab, checkout: string, troubles: Trouble[]): Pr
 }
 
 export const delays: Part = {
-  name: 'delays',
   async open(lab, options) {
     const checkouts = checkoutsOf(options)
     function casesOf(group: Trouble[]): Case[] {

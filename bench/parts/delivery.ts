@@ -86,7 +86,6 @@ async function openEarlier(
 }
 
 export const delivery: Part = {
-  name: 'delivery',
   async open(lab, { quick, before }) {
     const base = await lab.openBase('delivery')
     const earlier = before === undefined ? undefined : await openEarlier(lab, before)

@@ -14,7 +14,6 @@ import { stepConcurrency, type StepEngine } from '../harness/step-engine.ts'
 const stepsEach = 3
 
 export const farSteps: Part = {
-  name: 'far-steps',
   async open(lab, { quick }) {
     const sides: { base: Base; engine: StepEngine; distance: Distance }[] = []
     for (const open of [openMillrace, ...stepPeers]) {

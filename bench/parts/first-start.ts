@@ -76,7 +76,6 @@ async function startOnce(cwd: string, [file, ...args]: readonly [string, ...stri
 }
 
 export const firstStart: Part = {
-  name: 'first-start',
   async open(_lab, { before }) {
     const close = async (): Promise<void> => {}
     if (process.platform !== 'linux') return { cases: [], notes: ['It is measured on Linux only.'], close }

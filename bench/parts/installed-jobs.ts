@@ -108,7 +108,6 @@ function startCase(lab: Lab, options: RunOptions, place: Place): Case {
 }
 
 export const installedJobs: Part = {
-  name: 'installed-jobs',
   open: async (lab, options) => ({
     cases: (['near', 'far'] as const).flatMap((place) => [
       finishedCase(lab, options, place, 'jobs'),

@@ -36,7 +36,6 @@ function writeCase(
 }
 
 export const installedTransactions: Part = {
-  name: 'installed-transactions',
   open: async (lab, options) => ({
     cases: (['send', 'publish'] as const).flatMap((kind) => [
       writeCase(lab, options, 'near', kind, 'pg'),

@@ -97,7 +97,6 @@ async function steady(
 }
 
 export const installedWebhooks: Part = {
-  name: 'installed-webhooks',
   async open(lab, options) {
     const { quick } = options
     const sites = new Map<Entrant, WebhookSite>()

@@ -81,7 +81,6 @@ async function fanOut({ env }: Site, entrant: Entrant, count: number): Promise<S
 }
 
 export const installedWeight: Part = {
-  name: 'installed-weight',
   async open(lab, options) {
     const entrants = [...builds(options), pgBoss, graphile, bullMq]
     const inputs = options.quick ? 10_000 : 100_000

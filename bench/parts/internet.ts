@@ -68,7 +68,6 @@ async function sendBare(internet: Internet, events: number): Promise<Sample> {
 }
 
 export const internetPart: Part = {
-  name: 'internet',
   async open(lab, { quick, before }): Promise<OpenPart> {
     if (process.platform !== 'linux')
       return { cases: [], notes: ['This part runs on Linux only.'], close: async () => {} }

@@ -102,7 +102,6 @@ function single(peer: QueuePeer, count: number): Contestant {
 }
 
 export const queues: Part = {
-  name: 'queues',
   async open(lab, { quick }) {
     const base = await lab.openBase('queues')
     const peers = [millracePeer(createMillrace({ db: base.db })), ...(await openQueuePeers(base.url))]

@@ -133,7 +133,6 @@ function reader(name: string, site: Site, read: Read, times: number): Contestant
 }
 
 export const reading: Part = {
-  name: 'reading',
   async open(lab, options): Promise<OpenPart> {
     const checkouts = checkoutsOf(options)
     const customers = options.quick ? 100 : 1_000

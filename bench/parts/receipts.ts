@@ -53,7 +53,6 @@ function storage(lab: Lab, id: string, title: string, traffic: Traffic): Case {
 }
 
 export const receipts: Part = {
-  name: 'receipts',
   async open(lab, { quick }) {
     const events = quick ? 1_000 : 50_000
     return {

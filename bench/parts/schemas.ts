@@ -68,7 +68,6 @@ async function costliest(): Promise<Sample> {
 }
 
 export const schemas: Part = {
-  name: 'schemas',
   async open(lab, { quick }) {
     const base = await lab.openBase('schemas')
     const kinds = [

@@ -54,7 +54,6 @@ function sending(name: string, { pool }: Installation, text: string, load: Load)
 }
 
 export const sqlPublish: Part = {
-  name: 'sql-publish',
   async open(lab, options): Promise<OpenPart> {
     const checkouts = checkoutsOf(options)
     const sites = await Promise.all(checkouts.map(([, checkout]) => openInstallation(lab, checkout)))

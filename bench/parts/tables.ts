@@ -49,7 +49,6 @@ async function singleRows({ pool }: Base, seconds: number): Promise<Case> {
 }
 
 export const tables: Part = {
-  name: 'tables',
   async open(lab, { quick }) {
     const base = await lab.openBase('tables')
     return { cases: [await singleRows(base, quick ? 0.3 : 1.5)], close: () => base.close() }
