@@ -12,7 +12,7 @@
 //   these keys, 2 s after the outage. The backlog has started when the first events of all three keys have arrived.
 // - The endpoint of the burst refuses a request with 429 and `Retry-After: 1` if it has accepted ten in the last second.
 // - Of two forwarders, the one is killed that delivers to a further customer with 10 events a second. The figure is the worst delay of
-//   any event.
+//   any event, in three tries at the same time: a forwarder that holds no webhook at that moment delays nothing.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Case, Part, Sample } from '../harness/case.ts'
 import type { Lab } from '../harness/lab.ts'
@@ -147,22 +147,28 @@ async function playTogether(lab: Lab, checkout: string, troubles: Trouble[]): Pr
 export const delays: Part = {
   async open(lab, options) {
     const checkouts = checkoutsOf(options)
-    function casesOf(group: Trouble[]): Case[] {
-      const troubles = group.filter(({ id }) => isAmong(options.cases, id))
-      const samples: Record<string, Sample[]> = {}
-      return troubles.map(({ id, title, units }, n) => ({
-        id,
-        title,
-        units,
-        once: true,
-        contestants: checkouts.map(([name, checkout]) => ({
-          name,
-          measure: async () => (samples[name] ??= await playTogether(lab, checkout, troubles))[n]!,
-        })),
-      }))
-    }
+    const troubles = ofEndpoints.filter(({ id }) => isAmong(options.cases, id))
+    const samples: Record<string, Sample[]> = {}
+    const caseOf = ({ id, title, units }: Trouble, measure: (checkout: string) => Promise<Sample>): Case => ({
+      id,
+      title,
+      units,
+      once: true,
+      contestants: checkouts.map(([name, checkout]) => ({ name, measure: () => measure(checkout) })),
+    })
     return {
-      cases: [ofEndpoints, [killed]].flatMap(casesOf),
+      cases: [
+        ...troubles.map((trouble, n) =>
+          caseOf(
+            trouble,
+            async (checkout) => (samples[checkout] ??= await playTogether(lab, checkout, troubles))[n]!,
+          ),
+        ),
+        caseOf(killed, async (checkout) => {
+          const tries = await playTogether(lab, checkout, [killed, killed, killed])
+          return { worst: Math.max(...tries.map(({ worst }) => worst!)) }
+        }),
+      ],
       close: async () => {},
     }
   },
