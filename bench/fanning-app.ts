@@ -1,9 +1,8 @@
 // A worker with a job that calls another one for as many inputs as it is told. It reports when it is ready, and each result.
 import { z } from 'zod'
-import { defineApp } from '../src/app/entries/node-app.ts'
-import { silentLog } from '../src/base/ports/system-ports.ts'
+import { defineApp } from 'millrace/app'
 
-const app = defineApp({ log: silentLog })
+const app = defineApp()
 const input = z.object({ id: z.string() })
 const page = app.job('page', { input, localConcurrency: 500 }, ({ data }) => ({ id: data.id, words: 1 }))
 const site = app.job<number>('site', {}, async ({ data: length, step }) => {

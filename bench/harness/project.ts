@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { build, type Plugin } from 'esbuild'
+import { build } from 'esbuild'
 
 const run = promisify(execFile)
 const bench = fileURLToPath(new URL('../', import.meta.url))
@@ -77,15 +77,6 @@ async function megabytesOf(folder: string): Promise<number> {
   return Number.parseInt((await run('du', ['-sk', folder])).stdout) / 1024
 }
 
-/** Some of the bench's programs import the source. */
-const installedInstead: Plugin = {
-  name: 'installed',
-  setup(build) {
-    build.onResolve({ filter: /\/node-app\.ts$/ }, () => ({ path: 'millrace/app', external: true }))
-    build.onResolve({ filter: /\/system-ports\.ts$/ }, () => ({ path: 'millrace/ports', external: true }))
-  },
-}
-
 /**
  * Writes a program into a project as JavaScript, so that stripping its types isn't measured. The tools stay outside
  * the bundle, and Node loads them from the project.
@@ -111,7 +102,6 @@ export async function writeProgram(project: string, source: string): Promise<str
       '@hono/node-server',
       'undici',
     ],
-    plugins: [installedInstead],
   })
   return outfile
 }

@@ -66,10 +66,11 @@ async function fanOut({ env }: Site, entrant: Entrant, count: number): Promise<S
   const distance = await addDistance(Number(url.port), 20)
   url.port = String(distance.port)
   const worker = fork(program, { env: { ...env, DATABASE_URL: url.href }, execArgv: smallContainer })
-  await once(worker, 'message')
+  const ended = once(worker, 'exit')
+  if (await Promise.race([once(worker, 'message').then(() => false), ended.then(() => true)]))
+    throw new Error('the worker has not started')
   const start = performance.now()
   worker.send(count)
-  const ended = once(worker, 'exit')
   const [answer] = await Promise.race([once(worker, 'message'), ended.then(() => [])])
   if (answer === undefined) throw new Error('the worker has not finished within its memory')
   const sample = { rss: (await readMemory(worker.pid!)).most, time: (performance.now() - start) / 1000 }
