@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { readResults } from '../../../bench/harness/results.ts'
 import { withFigures } from '../../../bench/report/copy-figures.ts'
-import { assertOneOrigin } from '../../../bench/report/origin.ts'
+import { assertOneOrigin, originOf, originText } from '../../../bench/report/origin.ts'
 import { quotesOf, withOrigin } from '../../../bench/report/quotes.ts'
 import { root } from './support/code-blocks.ts'
 
@@ -15,14 +15,12 @@ it.each(Object.entries(quotesOf(await readResults())))(
   },
 )
 
-it('quotes one machine and one version, and the page of figures names both', async () => {
+it('keeps results of one version and one machine, and both pages of figures name them', async () => {
   const results = await readResults()
-  const { version, machine } = results.find(({ part }) => part === 'costs')!
-  const alike = results.filter((result) => result.version === version && result.machine.cpu === machine.cpu)
-  expect(quotesOf(alike)).toEqual(quotesOf(results))
+  expect(new Set(results.map(originOf)).size).toBe(1)
   const page = readFileSync(join(root, 'docs/choosing/performance.md'), 'utf8')
-  expect(page).toContain(`Millrace ${version}`)
-  expect(page).toContain(machine.cpu)
+  expect(page).toBe(withOrigin(page, results[0]!))
+  expect(readFileSync(join(root, 'bench/README.md'), 'utf8')).toContain(originText(results))
 })
 
 it("writes a result's version and machine into the page of figures", async () => {
