@@ -17,16 +17,14 @@ const releases: string[] =
   ) ?? []
 
 const manifest = JSON.parse(read('package.json')) as Record<'dependencies' | 'devDependencies', object>
-const packages = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies }).map((name) =>
-  basename(name),
+const packages = new Set(
+  Object.keys({ ...manifest.dependencies, ...manifest.devDependencies }).map((name) => basename(name)),
 )
 
 /** A version is another package's if it follows a dependency's name, a name in backticks, or `NAME@`. */
 function isOfAnother(before: string): boolean {
   if (/\bmillrace\W*$/i.test(before)) return false
-  return (
-    /(` |@[\^~]?)$/.test(before) || packages.includes(/([\w-]+) $/.exec(before)?.[1]?.toLowerCase() ?? '')
-  )
+  return /(` |@[\^~]?)$/.test(before) || packages.has(/([\w-]+) $/.exec(before)?.[1]?.toLowerCase() ?? '')
 }
 
 function releasesIn(line: string): string[] {
@@ -46,7 +44,7 @@ it.each<[string, string[]]>([
 })
 
 it('only the changelog and the page on upgrading name an earlier release', async () => {
-  const mayName = ['CHANGELOG.md', 'docs/operate/upgrade.md']
+  const mayName = new Set(['CHANGELOG.md', 'docs/operate/upgrade.md'])
   // figures.test.ts makes the pages of figures say which version was measured
   const { version } = (await readResults()).find(({ part }) => part === 'costs')!
   const textOf = (page: string): string =>
@@ -55,7 +53,7 @@ it('only the changelog and the page on upgrading name an earlier release', async
       : read(page)
   const pages = git('ls-files', '*.md').trim().split('\n')
   const named = pages
-    .filter((page) => !mayName.includes(page))
+    .filter((page) => !mayName.has(page))
     .flatMap((page) =>
       textOf(page)
         .split('\n')
