@@ -5,7 +5,7 @@ import type { PartResult } from './results.ts'
 
 /** Well above what the longest part needs on two idle cores. */
 const minutesForEachRound = 3
-const leastMinutes = 15
+const leastMinutes = 30
 
 /** Runs a part in a group of processes of its own, so that a failed one leaves nothing behind that slows down the next. */
 export async function runInProcess(
