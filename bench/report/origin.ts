@@ -3,7 +3,7 @@ import type { PartResult } from '../harness/results.ts'
 /** The version that a part has measured, and its machine. */
 export function originOf({ version, machine }: PartResult): string {
   const { cpu, cores, memoryGb, node, postgres } = machine
-  return `Millrace ${version} on one machine: ${cpu}, ${cores} cores, ${memoryGb} GB, Node ${node.slice(1)}, Postgres ${postgres}`
+  return `Millrace ${version} on one kind of machine: ${cpu}, ${cores} cores, ${memoryGb} GB, Node ${node.slice(1)}, Postgres ${postgres}`
 }
 
 /** Throws unless all parts have measured the same version on the same machine as the newest one. */
