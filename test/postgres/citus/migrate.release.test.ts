@@ -73,6 +73,8 @@ describe.runIf(hasCitus())('on Citus', () => {
     expect((await cluster.command(['migrate'])).err).toContain('citus_schema_undistribute')
     await ask(cluster.url('owner'), `select citus_schema_undistribute('millrace')`)
     await expectMigration(cluster)
+    // Citus 14.4 can't copy a trigger's function to its workers unless everybody may execute it
+    await ask(cluster.url('owner'), 'drop trigger two_phase_commit on millrace.scans')
     await ask(cluster.url('owner'), `select citus_add_local_table_to_metadata('millrace.scans')`)
     expect(await failuresOf(cluster)).toContain('undistribute_table')
   })
