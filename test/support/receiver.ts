@@ -137,8 +137,8 @@ async function receive(request: IncomingMessage, index: number, at: number): Pro
 }
 
 function insertInOrder(requests: ReceivedRequest[], received: ReceivedRequest): void {
-  const later = requests.findIndex((other) => other.index > received.index)
-  requests.splice(later === -1 ? requests.length : later, 0, received)
+  // from the end, because some tests receive 100,000 requests
+  requests.splice(requests.findLastIndex((other) => other.index < received.index) + 1, 0, received)
 }
 
 async function send(response: ServerResponse, answer: Answer): Promise<void> {
