@@ -44,7 +44,7 @@ describe.runIf(hasBrowser)('what happens beside the service, in a browser', { ti
     })
     const page = await site.open(`/webhooks/${id}`)
     await button(page, 'Send a test event').click()
-    expect(await page.getByRole('dialog').getByRole('alert').innerText()).toContain(
+    expect(await page.getByRole('alert').innerText()).toContain(
       'Only the app that declares the format "legacy"',
     )
 

@@ -26,7 +26,7 @@ async function schemaOf(db: Db): Promise<string[]> {
   return lines.map(String).filter((line) => !line.startsWith('{'))
 }
 
-/** Times are left out, because they depend on when a migration ran. */
+/** Times and a table's OID are left out, because they depend on when a migration ran. */
 async function rowsOf(db: Db): Promise<string[]> {
   const tables = await select(
     db,
@@ -34,7 +34,9 @@ async function rowsOf(db: Db): Promise<string[]> {
   )
   const queries = tables.map((table) => `select '${table} ' || to_json(r)::text from millrace.${table} r`)
   const rows = await select(db, queries.join(' union all '))
-  return rows.map((row) => String(row).replaceAll(/\d{4}-\d\d-\d\dT[\d:.+]+/g, 'time')).toSorted()
+  return rows
+    .map((row) => String(row).replaceAll(/\d{4}-\d\d-\d\dT[\d:.+]+|(?<="table_oid":)\d+/g, '…'))
+    .toSorted()
 }
 
 describe('npm run db:fold', () => {

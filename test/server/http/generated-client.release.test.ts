@@ -28,7 +28,7 @@ func main() {
 	// the server's address comes from the document
 	api := client.New(client.Config{Auth: client.Auth{Bearer: func() string { return os.Getenv("MILLRACE_KEY") }}})
 	month, wait := int64(2592000000), int64(20)
-	webhook := must(api.PostWebhooks(ctx, client.WebhookInput{Stream: "orders", Url: os.Args[1], DisableAfterMs: &month}))
+	webhook := must(api.PostWebhooks(ctx, client.WebhookInput{Stream: "orders", Url: os.Args[1], DisableAfterMs: &month}, nil))
 	published := must(api.PostStreamsByStreamEvents(ctx, "orders", client.NewEvent{Type_: "order.placed", Data: map[string]int{"total": 42}}))
 	page := must(api.GetStreamsByStreamConsumersByConsumerEvents(ctx, "orders", "billing", &client.GetStreamsByStreamConsumersByConsumerEventsParams{Wait: &wait}))
 	json.NewEncoder(os.Stdout).Encode([]any{webhook, published, page.Events})
