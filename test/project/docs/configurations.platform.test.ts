@@ -3,9 +3,11 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parseEnv } from 'node:util'
+import { parseYAML } from 'confbox/yaml'
 import { parse as parseToml, stringify } from 'smol-toml'
 import { afterAll, beforeAll, expect, inject, it } from 'vitest'
 import { unknownSettings } from '../../../src/admin/settings/unknown-settings.ts'
+import { foreignTypes } from '../../../src/cli/types/file-forms.ts'
 import { init, manifestWith } from '../../cli/init/support/init.ts'
 import { folderWith } from '../../support/folder-with.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
@@ -98,6 +100,13 @@ async function envFile(code: string) {
   expect(unknownSettings(env)).toEqual([])
 }
 
+/** As `millrace types apply` reads it. */
+async function openApi(code: string) {
+  expect(foreignTypes({ value: parseYAML(code), place: 'openapi.yaml' }, 'billing')).toMatchObject([
+    { schema: { type: 'object' } },
+  ])
+}
+
 /** Fly publishes its tool neither on npm nor on conda-forge, so only `init` reads this one. */
 async function fly(code: string) {
   parseToml(code)
@@ -122,6 +131,7 @@ const readers = [
     mistake: "export default { dialect: 'pg' }",
   },
   { read: promtool, language: 'yaml', sign: /^(scrape_configs|groups):/, mistake: 'scrape_config: []' },
+  { read: openApi, language: 'yaml', sign: /^openapi:/m, mistake: 'openapi: 3.1.0\nwebhook: {}' },
   { read: envFile, language: 'ini', sign: /./, mistake: 'MILLRACE_ROOT_KYE=1' },
 ]
 
