@@ -18,6 +18,6 @@ it('W1, Q2: SvelteKit on Vercel has webhooks, jobs, a cron and the console after
 
   // SvelteKit refuses a write that could be a form, also one without a body
   const { webhooks } = apiOf(shop, deployment.origin)
-  const { id } = await webhooks.create({ stream: 'events', url: 'http://127.0.0.1:9/' })
+  const { id } = await webhooks.create({ stream: 'events', tenant: 'acme', url: 'http://127.0.0.1:9/' })
   await webhooks.delete(id)
 })
