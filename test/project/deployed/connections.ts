@@ -36,8 +36,8 @@ const drivers = {
   'node-postgres': createNodePostgresDb,
   'postgres-js': openPostgresJs,
   'neon-ws': createNodeNeonWsDb,
-  'neon-http': createNeonHttpDb,
-  'neon-fetch': createNeonFetchDb,
+  'neon-http': overHttp(createNeonHttpDb),
+  'neon-fetch': overHttp(createNeonFetchDb),
 } satisfies Record<string, Open>
 
 export type Driver = keyof typeof drivers
@@ -61,6 +61,11 @@ export async function connect(driver: Driver, route: Route): Promise<Connection>
       await gateway?.close()
     },
   }
+}
+
+/** These drivers hold no connections, and refuse the options for them. */
+function overHttp(open: typeof createNeonFetchDb): Open {
+  return ({ url, schema, gateway }) => open({ url, schema, ...(gateway && { gateway }) })
 }
 
 /** The gateway doesn't encrypt, so it only leads to this computer. */
