@@ -147,8 +147,10 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
       'POST /streams/s/events',
       times(n, () => event),
     ),
-  'offsets in an erase': (n) =>
-    call('POST /streams/erased/erase', { offsets: times(n, (index) => index + 1) }),
+  async 'offsets in an erase'(n) {
+    await call('POST /streams/erased/events', event)
+    return call('POST /streams/erased/erase', { offsets: times(n, (index) => index + 1) })
+  },
   'Idempotency-Key': (n) => call('POST /streams/s/events', event, { 'idempotency-key': text(n) }),
   'types of a stream': (n) => declare(times(n, () => ({}))),
   'a schema or an example': (n) => declare([{ example: text(n - 2) }]),

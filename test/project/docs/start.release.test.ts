@@ -125,7 +125,8 @@ it('the first four pages lead from an empty project to a verified webhook', asyn
   await vi.waitFor(
     () => {
       expect(reader.seen()).toMatch(/verified evt_\w+ \{\s+type: 'order.placed'/)
-      expect(reader.seen()).toMatch(/^refused /m)
+      // the line may begin with curl's progress meter
+      expect(reader.seen()).toContain('refused MillraceError: webhook-id is missing')
     },
     { timeout: 60_000 },
   )
