@@ -291,9 +291,9 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await page.keyboard.press('Escape')
     await page.getByRole('link', { name: 'Settings' }).click()
     const id = /wh_\w+/.exec(page.url())![0]
+    await filter.fill('{"key": ["b"]}')
     // somebody else's change, which the form doesn't overwrite
     await site.client.webhooks.update(id, { rateLimit: 7 })
-    await filter.fill('{"key": ["b"]}')
     await button(page, 'Save').click()
     await page.getByText('Saved.').waitFor()
     expect(await site.client.webhooks.get(id)).toMatchObject({ filter: { key: ['b'] }, rateLimit: 7 })
