@@ -401,8 +401,9 @@ it('Q13: a run that is sent after a call replaces the runs of earlier events', a
 })
 
 describe.each(['debounce', 'replace'] as const)('Q13: in the mode %s, an event', (dedupeMode) => {
-  const options = { dedupeKey: 'a', dedupeMode, delayMs: hour }
-  const choose = later(options)
+  const chosen = { dedupeKey: 'a', dedupeMode, delayMs: hour }
+  const choose = later(chosen)
+  const options = { ...chosen, key: null }
   const newer = { id: 'a', n: 2 }
 
   it.each(Object.entries(ways))('replaces no later send that commits while %s reads it', async (_, start) => {
