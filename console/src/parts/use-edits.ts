@@ -1,5 +1,5 @@
 import { MillraceError } from 'millrace/errors'
-import { useCallback, useEffect, useEffectEvent, useRef, useState } from 'react'
+import { useCallback, useEffectEvent, useLayoutEffect, useRef, useState } from 'react'
 
 /** A form that changes something which others can change too. */
 export interface Edits<Subject, Values> {
@@ -56,7 +56,8 @@ export function useEdits<Subject, Values extends object>(
     if (stored !== JSON.stringify(watched?.(shown)) && !hasEdits) restart(subject)
   })
   const stored = JSON.stringify(watched?.(subject))
-  useEffect(() => follow(stored), [stored])
+  // in the same turn as the render, or a keystroke could go into a field that is about to be replaced
+  useLayoutEffect(() => follow(stored), [stored])
   function previewOf(given: FormData): Partial<Values> {
     const before = read(start.current!.fields)
     const changed = Object.entries(read(given)).filter(
