@@ -1,7 +1,11 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
 import { createMillrace } from '../../../src/millrace.ts'
 import { seekWebhook } from '../../../src/webhooks/registry/seek-webhook.ts'
+import { createGate } from '../../support/receiver.ts'
+import { kindOf } from './support/counting-db.ts'
+import { startMember } from './support/fleet.ts'
+import { createScriptedEndpoint } from './support/script.ts'
 import { createWorld, type World } from './support/world.ts'
 
 let world: World
@@ -59,4 +63,44 @@ it('warns of the retries that a seek leaves, unless the caller has decided about
   await expect(webhooks.seek(id, { offset: 0, skipRetries: 'false' as never })).rejects.toMatchObject({
     code: 'INVALID_INPUT',
   })
+})
+
+it('W3: a worker that has not heard of a seek sends no new event before those that were waiting', async () => {
+  const own = await createWorld()
+  onTestFinished(() => own.close())
+  const { id } = await own.webhook({ scheduleMs: [0, 0] })
+  const offsets = await own.publish(['k', 'k'])
+  const endpoint = createScriptedEndpoint(createSystemPorts().clock, (_id, offset) =>
+    offset === offsets[0] ? ['bad'] : [],
+  )
+  const scripted = endpoint.deliveryFor('one')('')
+  const [loaded, heard] = [createGate(), createGate()]
+  let [attempts, hasMoved] = [0, false]
+  // during the first event's retry, the second one waits in the database
+  const attempt: typeof scripted.attempt = async (...given) => {
+    if (++attempts === 2) {
+      hasMoved = true
+      await seekWebhook(own.db, id, { offset: 0 })
+    }
+    return scripted.attempt(...given)
+  }
+  const delivery = (): typeof scripted => ({ ...scripted, attempt })
+  const member = startMember({
+    name: 'one',
+    db: own.db,
+    delivery,
+    settings: { flushMs: 10, lingerMs: 5_000 },
+  })
+  own.onClose(() => member.stop())
+  own.onClose(heard.open)
+  member.counting.before((text) => (hasMoved && /flush|claim/.test(kindOf(text)) ? heard.opened : undefined))
+  member.counting.after((text) => (hasMoved && kindOf(text) === 'load' ? loaded.open() : undefined))
+  member.wake('all')
+  await loaded.opened
+  offsets.push(...(await own.publish(['k'])))
+  member.engine.wakeAll()
+  await expect.poll(() => [...member.engine.lanes][0]!.intake.position).toBeGreaterThanOrEqual(offsets[2]!)
+  heard.open()
+  const sent = () => endpoint.history.map(({ offset }) => offsets.indexOf(offset) + 1)
+  await expect.poll(sent).toEqual([1, 1, 1, 2, 3])
 })

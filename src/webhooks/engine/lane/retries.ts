@@ -15,7 +15,7 @@ export interface RetriesServices {
   memory: Memory
   settings: EngineSettings
   drain?: DrainTerms | undefined
-  /** Loads some units, or else the due retries. Returns null if there is no memory for them right now. */
+  /** Loads some units, or else the due retries. Returns null if there is no memory for them right now, or if the webhook was changed. */
   load(webhook: ClaimedWebhook, units: string[] | null, limits: LoadLimits): Promise<LoadedDelivery[] | null>
   /** Requests a flush within this many milliseconds. */
   requestFlush(withinMs: number): void
@@ -221,7 +221,7 @@ export class Retries {
     }
   }
 
-  /** Pauses because there is no memory. Returns until when. */
+  /** Pauses after a load that has returned null. Returns until when. */
   #pause(): number {
     return (this.#pausedUntil = this.#options.services.clock.now() + memoryPauseMs)
   }

@@ -39,24 +39,31 @@ const firstLoad: LoadLimits = { each: firstLoadRows, rows: null, skip: [] }
 /** Loading stops after the delivery at which their total size reaches this limit. */
 const loadBytes = 1024 * 1024
 
-/** See drizzle/functions/webhooks/read_deliveries.sql. */
+/** See drizzle/functions/webhooks/read_waiting_deliveries.sql. */
 const loadStatement = fixedStatement(
   (
     named,
   ) => `select o_webhook_id, o_offset::text, o_unit, o_attempts, o_due_in_ms::text, o_planned_in_ms::text,
       o_type, o_key, o_tenant, o_data, o_headers, o_published, o_cut
-    from ${named('read_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer)`,
+    from ${named('read_waiting_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer,
+      $7::bigint)`,
 )
 
-/** Loads the due retries of some webhooks, the oldest first. With `units`, it loads their deliveries instead, unit by unit and in order. */
+/**
+ * Loads the due retries of some webhooks, the oldest first. With `units`, it loads their deliveries instead, unit by unit and in order.
+ *
+ * @param version of the claim, for a single webhook: returns null if that was changed since
+ */
 export async function loadDeliveries(
   db: Db,
   webhookIds: readonly string[],
   units: readonly string[] | null = null,
   { each, rows, skip }: LoadLimits = firstLoad,
-): Promise<LoadedDelivery[]> {
+  version: number | null = null,
+): Promise<LoadedDelivery[] | null> {
   const lists = [arrayLiteral(webhookIds), units && arrayLiteral(units), numbersLiteral(skip)]
-  return (await runQuery<LoadedRow>(db, loadStatement(db, [...lists, each, rows, loadBytes]))).map(toDelivery)
+  const found = await runQuery<LoadedRow>(db, loadStatement(db, [...lists, each, rows, loadBytes, version]))
+  return found[0]?.o_webhook_id === null ? null : found.map(toDelivery)
 }
 
 /** `o_type` is null if the event was trimmed. */

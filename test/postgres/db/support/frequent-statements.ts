@@ -226,7 +226,12 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     runQuery(on, sql`select r.status from millrace.event_receipts('orders', ${first}::bigint) r`),
   )
   expect(await step('load retries', (on) => loadDeliveries(on, ['wh_zulu']))).toHaveLength(1)
-  expect(await step('load a key', (on) => loadDeliveries(on, ['wh_zulu'], ['k']))).toHaveLength(2)
+  const [claimed] = await runQuery<{ version: string }>(
+    db,
+    sql`select lease_version::text as version from millrace.webhooks where id = 'wh_zulu'`,
+  )
+  const loadKey = (on: Db) => loadDeliveries(on, ['wh_zulu'], ['k'], undefined, Number(claimed!.version))
+  expect(await step('load a key', loadKey)).toHaveLength(2)
 
   const job = { name: 'on-orders', on: [{ stream: 'orders' }], handler() {} }
   const deployment = await createDeployment({ jobs: [job], streams: [], ports: createSystemPorts(), env: {} })

@@ -6,13 +6,17 @@
 -- attempt. Otherwise that is 0.
 --
 -- It stops after the row that reaches p_rows (null: no limit) or p_bytes, and marks that row with o_cut.
-CREATE OR REPLACE FUNCTION "millrace"."read_deliveries"(
+--
+-- p_version is the version at which the caller has claimed its one webhook; null: it isn't checked. After a change, the result is
+-- one row of nulls. A seek deletes deliveries that still wait, and the worker would conclude that later events may be sent (W3).
+CREATE OR REPLACE FUNCTION "millrace"."read_waiting_deliveries"(
   p_ids text[],
   p_units text[],
   p_skip bigint[],
   p_each integer,
   p_rows integer,
-  p_bytes integer
+  p_bytes integer,
+  p_version bigint
 ) RETURNS TABLE (
   o_webhook_id text, o_offset bigint, o_unit text, o_attempts integer, o_due_in_ms bigint, o_planned_in_ms bigint,
   o_type text, o_key text, o_tenant text, o_data text, o_headers text, o_published text, o_cut boolean
@@ -25,6 +29,10 @@ DECLARE
   v_rows integer := 0;
   v_bytes bigint := 0;
 BEGIN
+  IF p_version IS NOT NULL AND p_version IS DISTINCT FROM (SELECT w.lease_version FROM "millrace"."webhooks" w WHERE w.id = p_ids[1]) THEN
+    RETURN NEXT;
+    RETURN;
+  END IF;
   FOR o_webhook_id, o_offset, o_unit, o_attempts, o_due_in_ms, o_planned_in_ms, o_type, o_key, o_tenant, v_data, o_headers, o_published IN
     SELECT w.id, d."offset", d.unit, d.attempts,
         CASE WHEN d.due_at > v_now THEN (extract(epoch FROM d.due_at - v_now) * 1000)::bigint ELSE 0 END,
