@@ -1,4 +1,5 @@
 -- Compatible with processes that know 0097_older_grants.
+-- Folded from 0100_safe_defaults_and_receipts.
 -- Makes each database of an installation with several an installation of its own. It keeps its id and its offsets, so every
 -- `webhook-id` stays the same. src/postgres/db/migrate/several-databases.ts has checked that no tenant is being moved.
 LOCK TABLE "millrace"."placements";

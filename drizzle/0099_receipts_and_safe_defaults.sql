@@ -1,4 +1,5 @@
 -- Compatible with processes that know 0097_older_grants.
+-- Folded from 0099_safe_defaults_and_receipts.
 -- Folded from 0099_safe_defaults.
 -- Folded from 0098_webhooks_for_all_tenants.
 -- Folded from 0099_keys_name_streams.

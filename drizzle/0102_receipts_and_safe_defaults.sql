@@ -1,4 +1,5 @@
 -- Compatible with processes that know 0097_older_grants.
+-- Folded from 0102_safe_defaults_and_receipts.
 -- Folded from 0104_keep_unread_by_default_rows.
 -- Earlier releases stored `keepUnread: false` by themselves. It only remains a deadline where an app's code declares it.
 UPDATE "millrace"."streams" s SET drops_unread = true

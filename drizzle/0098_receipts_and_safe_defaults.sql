@@ -1,4 +1,5 @@
 -- Compatible with processes that know 0097_older_grants.
+-- Folded from 0098_safe_defaults_and_receipts.
 -- Folded from 0098_safe_defaults.
 ALTER TABLE "millrace"."webhooks" ADD COLUMN "all_tenants" boolean DEFAULT false;
 --> statement-breakpoint

@@ -1,4 +1,5 @@
 -- Compatible with processes that know 0097_older_grants.
+-- Folded from 0101_safe_defaults_and_receipts.
 -- Folded from 0100_safe_defaults.
 -- Folded from 0109_one_database.
 -- Folded from 0101_safe_defaults.
