@@ -141,7 +141,10 @@ it("W21: the history has nothing of an erased customer, no setting's value, and 
   expect(changes.filter(({ after }) => after > 0)).toEqual([])
   expect(audit.size).toBeGreaterThan(20)
   for (const { data, headers } of audit.values()) {
-    expect(Object.keys({ ...data, ...headers })).toEqual(['webhookId', 'stream', 'fields', 'by', 'state'])
+    const ofDisabling = (data as { by: { kind: string } }).by.kind === 'system' ? ['reason'] : []
+    expect(Object.keys({ ...data, ...headers }).toSorted()).toEqual(
+      ['webhookId', 'stream', 'fields', 'by', 'state', ...ofDisabling].toSorted(),
+    )
     expect(JSON.stringify(data)).not.toMatch(/\/|whsec|customer-/)
   }
   expect(await readAudit()).toEqual([])
