@@ -99,8 +99,12 @@ it('W3: a worker that has not heard of a seek sends no new event before those th
   await loaded.opened
   offsets.push(...(await own.publish(['k'])))
   member.engine.wakeAll()
-  await expect.poll(() => [...member.engine.lanes][0]!.intake.position).toBeGreaterThanOrEqual(offsets[2]!)
+  const [lane] = member.engine.lanes
+  await expect.poll(() => lane!.isDone || lane!.intake.position >= offsets[2]!).toBe(true)
+  const gaveUp = lane!.isDone
   heard.open()
   const sent = () => endpoint.history.map(({ offset }) => offsets.indexOf(offset) + 1)
   await expect.poll(sent).toEqual([1, 1, 1, 2, 3])
+  // or it would keep loading, and use up a drain's requests
+  expect(gaveUp).toBe(true)
 })

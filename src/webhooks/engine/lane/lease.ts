@@ -90,9 +90,13 @@ export class Lease {
    */
   lastVersion(version: number): void {
     if (version === this.#version) return
-    const now = this.#clock.now()
-    this.#outdatedAt = Math.min(this.#outdatedAt, now)
-    if (!isHarmless(this.#version, version)) this.#wrongAt = Math.min(this.#wrongAt, now)
+    this.outdate()
+    if (!isHarmless(this.#version, version)) this.#wrongAt = Math.min(this.#wrongAt, this.#clock.now())
+  }
+
+  /** The webhook was changed. Only a flush tells whether that makes the requests in flight wrong. */
+  outdate(): void {
+    this.#outdatedAt = Math.min(this.#outdatedAt, this.#clock.now())
   }
 
   /** Milliseconds since a change made the requests in flight wrong, such as a new URL; -Infinity: none has. */
