@@ -192,7 +192,7 @@ describe('a backlog of stored deliveries', () => {
 
   it('of large events is loaded a megabyte at a time, however many keys it has', async () => {
     const { id, offsets } = await backlog(keysOf(6, 3), { dataText: JSON.stringify('x'.repeat(600_000)) })
-    expect((await loadDeliveries(world.db, [id], ['k0', 'k1', 'k2'])).map(({ cut }) => cut)).toEqual([
+    expect((await loadDeliveries(world.db, [id], ['k0', 'k1', 'k2']))!.map(({ cut }) => cut)).toEqual([
       false,
       true,
     ])
