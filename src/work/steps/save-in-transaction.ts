@@ -86,7 +86,10 @@ async function saveUnderSnapshot(
   )
   const confirm = sql`select ${qualified(db, 'confirm_lease')}(${id}::bigint, ${lease}::uuid) as held`
   const [row] = await outside('checking the lease', (on) => runQuery<{ held: boolean }>(on, confirm))
-  if (!row!.held) throw new MillraceError('CONFLICT', 'the run was cancelled, or continues elsewhere')
+  if (row!.held) return
+  // a transaction that has lost its connection has no lock either, and must fail with that error, which is retried
+  await runQuery(tx, sql`select 1`)
+  throw new MillraceError('CONFLICT', 'the run was cancelled, or continues elsewhere')
 }
 
 /** Gives advice if the transaction's role may not save a step. */

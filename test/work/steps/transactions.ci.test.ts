@@ -302,6 +302,28 @@ describe('a serializable step', () => {
     expect([state, (await job.resume(id, day)).result, await lines(line)]).toEqual(['waiting', 7, 1])
   })
 
+  it('R2: is retried if it loses its connection right before the check, as in a crash of Postgres', async () => {
+    const [line, { pool }] = [uniqueName(), open()]
+    let cuts = 0
+    const cutting = (tx: pg.PoolClient) => ({
+      async query(text: string, values: unknown[]) {
+        const result = await tx.query(text, values)
+        if (JSON.stringify(text).includes('commit_step') && cuts++ === 0) {
+          const { rows } = await tx.query('select pg_backend_pid() as pid')
+          await pool.query('select pg_terminate_backend($1, 60000)', [rows[0].pid])
+        }
+        return result
+      },
+    })
+    const client: ReturnType<typeof stopping> = {
+      transaction: (work) => inTransactionOf(pool, (tx) => work(cutting(tx))),
+    }
+    const job = await define(booking(line, client).run)
+    const { id, state, error } = await job.start()
+    expect(state, error ?? undefined).toBe('waiting')
+    expect([(await job.resume(id, day)).result, await lines(line), cuts]).toEqual([7, 1, 2])
+  })
+
   it('R2: rolls back in a client of another installation', async () => {
     const line = uniqueName()
     const job = await define(booking(line, stopping({}, poolFor(shop.url(), 1))).run)
