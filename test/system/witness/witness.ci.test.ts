@@ -130,7 +130,7 @@ const known = knownTroubles.map((trouble, n) => combine([trouble]).at(n % 2 === 
 for (const [trouble, way] of extent([...known, ...sample(1)], combine([...tableTroubles, ...largeTroubles])))
   test(
     `D6: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`,
-    // a large trouble takes over a minute of CPU time
-    largeTroubles.includes(trouble) ? { timeout: 900_000 } : {},
+    // a large trouble takes over a minute of CPU time, and each statement that waits for a lock costs real time
+    { timeout: 900_000 },
     () => expectNoHarm(trouble, way),
   )

@@ -297,7 +297,10 @@ const ofDrivers: Record<string, Program> = {
     clients: /^postgres.js/,
     async handle({ tx, cell }, { heard }) {
       await pipeline(Readable.from([`${cell}\t1\n`]), await tx`copy lines (cell, n) from stdin`.writable())
-      await tx.unsafe(series).cursor(2, (rows) => pause(1).then(() => heard.push(rows.length)))
+      let page: Promise<unknown> | undefined
+      await tx.unsafe(series).cursor(2, (rows) => (page = pause(1).then(() => heard.push(rows.length))))
+      // postgres.js doesn't wait for the last one
+      await page
       await tx.unsafe(series).forEach((row) => heard.push(row))
       const copied = await collect(await tx`copy (select 1) to stdout`.readable())
       return [await collect(tx.unsafe(series).cursor(2)), copied.join()]
