@@ -299,7 +299,7 @@ const ofDrivers: Record<string, Program> = {
       await pipeline(Readable.from([`${cell}\t1\n`]), await tx`copy lines (cell, n) from stdin`.writable())
       let page: Promise<unknown> | undefined
       await tx.unsafe(series).cursor(2, (rows) => (page = pause(1).then(() => heard.push(rows.length))))
-      // postgres.js doesn't wait for the last one
+      // not every version of postgres.js waits for the last one
       await page
       await tx.unsafe(series).forEach((row) => heard.push(row))
       const copied = await collect(await tx`copy (select 1) to stdout`.readable())
