@@ -113,8 +113,12 @@ export const operations = {
   ),
   redrive: operation('redrive', ['redrive_dead_letters'], (_, { tx }, queue) => queue.redrive({ tx })),
   start: operation('start', ['start_message'], (held, { db }) => startMessage(db, held)),
-  extend: operation('extend', ['extend_messages'], (held, { tx }, queue) => queue.extend([held], { tx })),
-  ack: operation('ack', ['ack_messages'], (held, { tx }, queue) => queue.ack([held], { tx })),
+  extend: operation('extend', ['extend_messages'], ({ id, lease }, { tx }, queue) =>
+    queue.extend([{ id, lease }], { tx }),
+  ),
+  ack: operation('ack', ['ack_messages'], ({ id, lease }, { tx }, queue) =>
+    queue.ack([{ id, lease }], { tx }),
+  ),
   ackAndClaim: followed('ack, claim and crash', ['ack_and_claim'], (held, { db }) =>
     ackAndLease(db, held.queue, [{ ...held, leaseMs } as Subject & ClaimedMessage], {
       limit: 1,
@@ -130,8 +134,8 @@ export const operations = {
   fail: operation('fail', ['fail_messages'], ({ id, lease }, { tx }, queue) =>
     queue.fail([{ id, lease, reason: 'no' }], { tx }),
   ),
-  giveBack: operation('give back', ['return_messages'], (held, { tx }, queue) =>
-    queue.giveBack([held], { tx }),
+  giveBack: operation('give back', ['return_messages'], ({ id, lease }, { tx }, queue) =>
+    queue.giveBack([{ id, lease }], { tx }),
   ),
   save: operation('save a step', ['save_steps'], (held, { db }) =>
     saveSteps(db, firstStep(held, { name: 'work', kind: 'run', state: 'succeeded', result: '1' })),
