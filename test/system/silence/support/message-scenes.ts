@@ -253,7 +253,7 @@ export const messageScenes: Scene<Subject>[] = [
       const queue = stage.platform.quietStore.queue('job')
       await queue.purgeDeadLetters()
       const run = await claim(stage, await send(stage, 'job', [keyed]))
-      return queue.fail([{ ...run, reason: 'no' }]).then(() => run)
+      return queue.fail([{ id: run.id, lease: run.lease, reason: 'no' }]).then(() => run)
     },
     operations: pick('redrive', 'claim', 'erase'),
   }),
