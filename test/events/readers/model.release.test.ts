@@ -82,10 +82,15 @@ async function openModel(options: PlatformOptions, seed: string): Promise<Model>
 
 /** Lets the work end, and a clean-up run after that. */
 async function settle({ platform }: Model): Promise<void> {
-  do await platform.advance(5_000)
-  while (platform.endpoints.arrivals.some(({ ended }) => ended > platform.now - 2_000))
-  await platform.store.stream('other').publish({ type: 'tick', data: null })
-  await platform.advance(2 * minuteMs + 7_000)
+  const endedWithin = (ms: number) =>
+    platform.endpoints.arrivals.filter(({ ended }) => ended > platform.now - ms)
+  // a webhook that is slowed down, or whose retry comes due, can go on after a pause
+  do {
+    do await platform.advance(5_000)
+    while (endedWithin(2_000).length > 0)
+    await platform.store.stream('other').publish({ type: 'tick', data: null })
+    await platform.advance(2 * minuteMs + 7_000)
+  } while (endedWithin(2 * minuteMs).some(({ status }) => status === 200))
 }
 
 /** @param before what each reader had unread when the step's operation had ended */
