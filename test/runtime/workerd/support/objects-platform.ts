@@ -107,8 +107,10 @@ async function serve(endpoints: DrivenEndpoints, hold: ObjectsPlatform['hold']):
     response.once('close', () => left.abort())
     try {
       const init = { headers, body: await text(request), signal: left.signal }
-      const answer = await endpoints.fetch(headers['x-sender']!, headers['x-to']!, init)
-      await hold(new URL(headers['x-to']!).hostname.split('.')[0]!)
+      // no fragment reaches a server
+      const url = headers['x-to']!.split('#')[0]!
+      const answer = await endpoints.fetch(headers['x-sender']!, url, init)
+      await hold(new URL(url).hostname.split('.')[0]!)
       response.writeHead(answer.status, Object.fromEntries(answer.headers)).end()
     } catch {
       response.destroy()
