@@ -102,7 +102,8 @@ describe('the regular expressions of the source', () => {
     }
     expect(count).toBeGreaterThan(80)
     expect(slow).toEqual([])
-  }, 120_000)
+    // it has taken three minutes beside the other files of a hunt
+  }, 900_000)
 })
 
 /** What reads bytes of strangers, and the worst that can be sent to it. */
