@@ -15,6 +15,23 @@ describe.skipIf(!hasBrowser)('buttons', { timeout }, () => {
     expectTruth(site, place, state, name),
   )
 
+  it('says what was done, also if the page sees the change before the response', async () => {
+    const { id } = await site.client.webhooks.create({
+      stream: 'late',
+      tenant: 'acme',
+      url: site.world.receiver.url,
+    })
+    const page = await site.open(`/webhooks/${id}`)
+    await page.route('**/pause', async (route) => {
+      const response = await route.fetch()
+      await button(page, 'Resume').waitFor()
+      await route.fulfill({ response })
+    })
+    await button(page, 'Pause').click()
+    const toast = page.getByRole('alert').getByText(/^(Paused\. Events wait|Resumed where)/)
+    expect(await toast.innerText()).toMatch(/^Paused/)
+  })
+
   it('an Enter key that is held down does not act again', async () => {
     const stream = site.client.stream('held')
     await stream.publish({ type: 'first', data: 1 })

@@ -23,10 +23,11 @@ export function Action({ children, run, done, scopes, ask, ...button }: ActionPr
   const may = useMay()
   const [asking, setAsking] = useState(false)
   const { mutate, isPending, error, reset } = useAction({
-    mutationFn: run,
-    onSuccess: () => {
+    // by its end, a poll may have turned "Pause" into "Resume", with another `done`
+    mutationFn: () => run().then(() => done),
+    onSuccess(words) {
       setAsking(false)
-      if (done !== undefined) say(done)
+      if (words !== undefined) say(words)
     },
     onError: asking ? closeIfOutdated(() => setAsking(false)) : sayProblem,
   })
