@@ -10,6 +10,7 @@ import type { Db } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { claimMessages } from '../../../src/work/queues/claim-messages.ts'
 import { sendMessages } from '../../../src/work/queues/send-messages.ts'
+import { alwaysQueuing } from '../../support/always-queuing.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { rowsWith } from '../../support/rows-with.ts'
 import { openFor } from './support/original.ts'
@@ -88,7 +89,7 @@ it('deletes no row, not even one that commits while it waits', async () => {
   const waiting = sql`select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
   const { outcome } = await db.transaction(async ({ drizzle: tx }) => {
     await sendMessages(db, 'jobs', [{ dataText: '"precious"' }], { tx })
-    const started = migrate(db, { files }).catch((error: unknown) => error)
+    const started = migrate(alwaysQueuing(db), { files }).catch((error: unknown) => error)
     await expect.poll(() => runQuery(db, waiting), { timeout: 20_000 }).toHaveLength(1)
     return { outcome: started }
   })

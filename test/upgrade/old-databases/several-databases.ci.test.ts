@@ -5,6 +5,7 @@ import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { separatesDatabases } from '../../../src/postgres/db/migrate/several-databases.ts'
+import { alwaysQueuing } from '../../support/always-queuing.ts'
 import { compiled } from '../../support/compiled.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
@@ -301,7 +302,7 @@ describe('the databases of an installation of 0.9.0', { timeout }, () => {
       const mover = await db.connectDirect()
       onTestFinished(() => mover.close())
       await mover.execute(`begin; ${step}`)
-      const outcome = migrate(db, { files, confirmed: true }).catch((error: unknown) => error)
+      const outcome = migrate(alwaysQueuing(db), { files, confirmed: true }).catch((error: unknown) => error)
       await vi.waitFor(async () => {
         const waits = `select 1 from pg_locks l join pg_database d on d.oid = l.database where not granted and datname = current_database()`
         expect(await mover.query(waits)).toHaveLength(1)
