@@ -52,7 +52,8 @@ function report(error: unknown, { io }: Cli, command: readonly string[]): number
   if (error.exitCode === 0) return 0
   if (error.code === 'commander.help') return 2
   const help = ['millrace', ...command, '--help'].join(' ')
-  const problem = error.message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
+  const lines = error.message.replace(/^error: /, '').split('\n')
+  const problem = lines.map((line) => line.trim()).join(' ')
   complain(io, `${problem.trim()} (see \`${help}\`)`)
   return 2
 }
