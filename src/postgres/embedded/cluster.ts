@@ -48,7 +48,7 @@ export async function ensureCluster(
   const { ok, output } = await runProgram(program(programs, 'initdb'), [...login, ...locale, aside], identity)
   await rm(passwordFile)
   if (ok) return rename(aside, clusterDir)
-  const reason = /.*error:.*/.exec(output)?.[0] ?? output.slice(-500)
+  const reason = /^.*error:.*/m.exec(output)?.[0] ?? output.slice(-500)
   throw new MillraceError(
     'DATABASE_UNAVAILABLE',
     `The embedded Postgres could not be set up: ${reason}. To use another database, set DATABASE_URL.`,
