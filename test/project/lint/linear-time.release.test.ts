@@ -102,8 +102,7 @@ describe('the regular expressions of the source', () => {
     }
     expect(count).toBeGreaterThan(80)
     expect(slow).toEqual([])
-    // it has taken three minutes beside the other files of a hunt
-  }, 900_000)
+  }, 120_000)
 })
 
 /** What reads bytes of strangers, and the worst that can be sent to it. */
