@@ -27,15 +27,23 @@ export interface DrivenDatabase {
 /**
  * Each database has its own catalog, so no other one is affected. A sequence has the time in microseconds, because open
  * transactions see it move. Defaults refer to functions by their id, so they are set again.
+ * `now()` stays the same within a statement, or a time could be neither due at its start nor ahead at its end.
  * `statement_timestamp()` leaves out the microseconds that `clock_timestamp()` adds, because it must not come after those.
  */
 export const replaceClock = `
   create sequence public.driven_time;
   alter function pg_catalog.now() rename to real_now;
   alter function pg_catalog.clock_timestamp() rename to real_clock_timestamp;
-  create function pg_catalog.now() returns timestamptz language plpgsql stable as
-    $$ begin return timestamptz 'epoch' + pg_sequence_last_value('public.driven_time') * interval '1 microsecond'; end $$;
   alter function pg_catalog.statement_timestamp() rename to real_statement_timestamp;
+  create function pg_catalog.now() returns timestamptz language plpgsql stable as
+    $$ declare v_statement text := real_statement_timestamp(); v_micros text; begin
+      if current_setting('driven.statement', true) = v_statement then v_micros := current_setting('driven.now');
+      else
+        v_statement := set_config('driven.statement', v_statement, true);
+        v_micros := set_config('driven.now', pg_sequence_last_value('public.driven_time')::text, true);
+      end if;
+      return timestamptz 'epoch' + nullif(v_micros, '')::bigint * interval '1 microsecond';
+    end $$;
   create function pg_catalog.statement_timestamp() returns timestamptz language sql stable as
     $$ select date_trunc('milliseconds', now()) $$;
   create function pg_catalog.clock_timestamp() returns timestamptz language sql volatile as
